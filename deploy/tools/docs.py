@@ -23,7 +23,6 @@ from html.parser import HTMLParser
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeAlias
 from urllib.parse import unquote, urlsplit
 
 from citations import ROOT, STATED
@@ -43,7 +42,7 @@ _CODE_OR_LINK = re.compile(
 )
 _PAGE_LINK = re.compile(r"\[([^]]+)\]\(([\w./-]+\.md)\)")
 
-Navigation: TypeAlias = "list[dict[str, str | Navigation]]"
+type Navigation = list[dict[str, str | Navigation]]
 
 
 def read_indexes(specs: Path) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog.predicates.base import Predicate
@@ -26,7 +26,7 @@ from glasslog.predicates.schema import (
     list_records,
 )
 
-JsonSchema: TypeAlias = dict[str, Any]
+type JsonSchema = dict[str, Any]
 _RELEASED_NAMES = {
     "WatermarkCommitment": "Coins",
     "WatermarkPlan": "CoinsPlan",

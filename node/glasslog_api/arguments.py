@@ -6,23 +6,22 @@ import os
 from collections.abc import Callable, Generator, Iterable
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import describe_os_error
 
-StrPath: TypeAlias = str | os.PathLike[str]
+type StrPath = str | os.PathLike[str]
 """A path, or a location such as ``hf://ORG/NAME`` where the argument allows one."""
 
-OneOrMany: TypeAlias = StrPath | Iterable[StrPath]
+type OneOrMany = StrPath | Iterable[StrPath]
 """A repeatable argument. A single string is one value, not a sequence of characters."""
 
-OnProgress: TypeAlias = Callable[[str, int, int], None]
+type OnProgress = Callable[[str, int, int], None]
 """A callback for the name of a stage, the units done and the total number of units."""
 
-OnNote: TypeAlias = Callable[[str], None]
+type OnNote = Callable[[str], None]
 """A callback for each line that the command would print on standard error."""
-Ask: TypeAlias = Callable[[str, Callable[[str], str | None]], str]
+type Ask = Callable[[str, Callable[[str], str | None]], str]
 """A prompt callback. It takes a question and a validator (answer to error or None), and returns a valid answer."""
 
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 READING_BYTES = "reading"  # the stage whose steps are bytes
-Steps: TypeAlias = Callable[[str, int, int], None]
+type Steps = Callable[[str, int, int], None]
 """A progress callback, called with the stage's name, the steps done and the total."""
 
 

@@ -7,9 +7,9 @@ Other packages add commands through the entry-point group ``glasslog.commands``:
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
+type Words = Mapping[str, tuple[str, str | Words]]
 """A command table: each word maps to a summary and either ``module:function`` (default: ``command``) or a subtable."""
 
 ENTRY_POINTS = "glasslog.commands"

@@ -10,13 +10,13 @@ import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from glasslog_host import contexts
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
 from glasslog_host.node_address import ConfiguredNode
 
-Typed: TypeAlias = Mapping[str, Any]
+type Typed = Mapping[str, Any]
 """The parameters that were given on the command line, by name and not yet converted."""
 
 
@@ -103,7 +103,7 @@ _CHANGES = "the target of a change that is hard to undo is always named"
 _RESOLVED_BY_COMMAND = "the command chooses this default itself, depending on its other arguments"
 _NOT_FOR_REPORT = ("new_keys", "verify", "replay")
 
-Decisions: TypeAlias = Mapping[str, Default | str]
+type Decisions = Mapping[str, Default | str]
 
 _READING: Decisions = {"log": LOG, "policy": POLICY}
 _DESTINATION: Decisions = {

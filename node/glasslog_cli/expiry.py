@@ -16,7 +16,7 @@ def parse_expiry(text: str) -> datetime:
         hours = 0 if span is None else int(span[1]) * (24 if span[2] == "d" else 1)
         moment = now + timedelta(hours=hours) if span else datetime.fromisoformat(text)
         moment = moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         refuse("CONFIG-05", f"--expires {text[:40]!r} is neither a duration nor a date", "use --expires 90d")
     if moment <= now:
         refuse("CONFIG-05", f"--expires {text} is not in the future", "use --expires 90d")

@@ -160,7 +160,7 @@ class Command(TyperCommand):
             with contexts.using_default_policy(filled.get("policy")), running_command(interface):
                 self._check_outputs(ctx.params)
                 return super().invoke(ctx)
-        except (OperatingError, ProtocolError, OSError):
+        except OperatingError, ProtocolError, OSError:
             for kind, setting in filled.items():
                 source = contexts.VARIABLES[kind] if setting.source == ENVIRONMENT else setting.source
                 print_error(f"Using {kind.replace('_', ' ')} {setting.value} from {source}")

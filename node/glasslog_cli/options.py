@@ -8,11 +8,11 @@ from dataclasses import fields
 from functools import wraps
 from inspect import Parameter, Signature, signature
 from pathlib import Path
-from typing import Annotated, Any, TypeAlias, get_args, get_type_hints
+from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
-Command: TypeAlias = Callable[..., None]
+type Command = Callable[..., None]
 CaseFolder = Annotated[
     Path,
     typer.Option(

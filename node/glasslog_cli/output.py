@@ -12,7 +12,7 @@ import os
 import re
 import sys
 from collections.abc import Iterable, Mapping
-from typing import Literal, TextIO, TypeAlias, cast
+from typing import Literal, TextIO, cast
 
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
@@ -28,7 +28,7 @@ EXIT_AGAIN = 75  # EX_TEMPFAIL: only for `glasslog node`, where a restart may he
 EXIT_INTERRUPTED = 130
 EXIT_UNREAD = 141  # the reader closed the pipe, as ``| head`` does; a shell reports SIGPIPE this way
 
-Verdict: TypeAlias = Literal["pass", "fail", "warn"]
+type Verdict = Literal["pass", "fail", "warn"]
 
 _COLUMNS_MIN, _COLUMNS_DEFAULT = 40, 100
 _STYLES = {"pass": "1;32", "fail": "1;31", "warn": "1;33", "bold": "1"}
@@ -76,7 +76,7 @@ def count_columns(stream: TextIO) -> int:
     """Return the width to wrap to, which is the terminal's if it reports one."""
     try:
         return max(_COLUMNS_MIN, os.get_terminal_size(stream.fileno()).columns or _COLUMNS_DEFAULT)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return _COLUMNS_DEFAULT
 
 
@@ -170,7 +170,7 @@ def is_output_separate() -> bool:
     """Return whether standard output goes elsewhere than standard error, as when a program reads it."""
     try:
         return not os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
-    except (OSError, ValueError):  # the streams are objects in memory
+    except OSError, ValueError:  # the streams are objects in memory
         return sys.stdout is not sys.stderr
 
 

@@ -13,15 +13,12 @@ from collections.abc import Callable, Generator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import wraps
-from typing import Any, ParamSpec, Protocol, TypeVar
+from typing import Any, Protocol
 
 from glasslog.codes import find_next_step
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import COMMAND_START
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _QUOTED = r"(?<!\w)'[^']*'|(?<!\w)\"[^\"]*\""
 _COMMAND = rf"{COMMAND_START}(?:{_QUOTED}|[^,;`]|[,;](?! ))*"
@@ -203,7 +200,7 @@ def running_command(interface: Interface) -> Generator[None]:
         _commands.remove(interface)
 
 
-def python_interface(renamed: Mapping[str, str] | None = None) -> Callable[[Callable[P, T]], Callable[P, T]]:
+def python_interface[**P, T](renamed: Mapping[str, str] | None = None) -> Callable[[Callable[P, T]], Callable[P, T]]:
     """Return a decorator that makes a public function the interface, unless another one has called it.
 
     ``renamed`` is as in ``FunctionInterface``.

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias, cast
+from typing import Any, NamedTuple, cast
 
 from glasslog.text.pasted_text import clean_value
 from glasslog_host.errors import OperatingError, refuse
@@ -22,7 +22,7 @@ from glasslog_host.files.file_io import cannot_write, make_private_folder, read_
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.text_files import TextError, parse_table, plain_lines, quote
 
-Given: TypeAlias = "str | os.PathLike[str] | None"
+type Given = str | os.PathLike[str] | None
 
 FORMAT_VERSION = 1
 CONTEXT_VARIABLE = "GLASSLOG_CONTEXT"

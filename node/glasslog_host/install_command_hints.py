@@ -150,7 +150,7 @@ def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[st
         tool = tomllib.loads(Path(sys.prefix, "uv-receipt.toml").read_text(encoding="utf-8"))["tool"]
         requirements: dict[str, dict[str, Any]] = {entry["name"]: entry for entry in tool["requirements"]}
         own = requirements.pop(NAME)
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return None
     if any(entry.keys() - {"name", "specifier"} for entry in requirements.values()):
         return None
@@ -176,7 +176,7 @@ def _find_installed() -> Distribution | None:
 def _read_json(text: str | None) -> dict[str, Any]:
     try:
         value: dict[str, Any] = dict(json.loads(text or "{}"))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return {}
     return value
 
@@ -185,7 +185,7 @@ def _read_pipx() -> dict[str, Any] | None:
     """Return what pipx recorded about this environment's main package; None outside pipx."""
     try:
         text = Path(sys.prefix, "pipx_metadata.json").read_text(encoding="utf-8")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return _read_json(text).get("main_package") or {}
 

@@ -21,12 +21,9 @@ from multiprocessing.context import SpawnContext, SpawnProcess
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from types import ModuleType
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any
 
 from glasslog_host.task_executors import Task
-
-_T = TypeVar("_T")
-_Arguments = TypeVarTuple("_Arguments")
 
 _WORKERS_MAX = 61 if sys.platform == "win32" else 120  # each takes open files, and one thread cannot feed more
 _IS_LINUX = sys.platform == "linux"
@@ -50,7 +47,7 @@ class ProcessPool:
         self._result_writer = internals._result_queue._writer  # noqa: SLF001  no public way
         self._is_closed = False
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+    def start[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> Task[T]:
         """Start a task in a worker. Once any worker has died, this and all unfinished tasks run in this process."""
         inline = partial(function, *arguments)
         sent = [_SharedArgument if argument is self._shared else argument for argument in arguments]
@@ -75,7 +72,7 @@ class ProcessPool:
         for worker in workers:
             worker.join()
 
-    def _wait(self, future: Future[_T], inline: Task[_T]) -> _T:
+    def _wait[T](self, future: Future[T], inline: Task[T]) -> T:
         while not self._is_closed and not wait([future], _LIVENESS_SECONDS).done:
             if multiprocessing.connection.wait([worker.sentinel for worker in list(self._workers.values())], 0):
                 self._give_up()
@@ -131,7 +128,7 @@ class _SharedArgument:
     """A placeholder for the shared argument in a pickled task."""
 
 
-def _run_task(function: Callable[..., _T], arguments: Sequence[object]) -> _T:
+def _run_task[T](function: Callable[..., T], arguments: Sequence[object]) -> T:
     return function(*(_shared[0] if argument is _SharedArgument else argument for argument in arguments))
 
 

@@ -84,7 +84,7 @@ def detect_format(data: bytes, suffix: str) -> tuple[bytes, str]:
 def _is_json(data: bytes) -> bool:
     try:
         json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 
@@ -258,7 +258,7 @@ def _value_end(text: str, at: int) -> int:
         return _DECODER.raw_decode(text, at)[1]
     except json.JSONDecodeError as error:
         raise _malformed(f"{error.msg.lower()} at character {error.pos}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _malformed(f"the value at character {at} has too long a number or is nested too deeply") from None
 
 

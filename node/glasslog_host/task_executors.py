@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from functools import partial
 from importlib import import_module
 from itertools import filterfalse
-from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeAlias, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 from urllib.parse import urlsplit
 
 from glasslog_host.errors import OperatingError, refuse
@@ -31,10 +31,8 @@ _ENCRYPTED = ("tls://", "wss://")
 _SET_TLS = "set ca-file, client.cert and client.key under distributed.comm.tls in Dask's configuration"
 _SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
 
-_T = TypeVar("_T")
-_Arguments = TypeVarTuple("_Arguments")
 
-Task: TypeAlias = Callable[[], _T]
+type Task[T] = Callable[[], T]
 """A started task. Calling it waits for the task's result, or raises the task's exception."""
 
 
@@ -46,18 +44,18 @@ class Executor(Protocol):
         """The number of tasks to keep in flight so that no worker is idle: about two per worker."""
         ...
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+    def start[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> Task[T]:
         """Start a task."""
         ...
 
 
-def in_order(tasks: Iterable[Task[_T]], prefetch: Callable[[], int]) -> Iterator[_T]:
+def in_order[T](tasks: Iterable[Task[T]], prefetch: Callable[[], int]) -> Iterator[T]:
     """Yield the results of tasks in order, while keeping ``prefetch()`` more tasks in flight.
 
     An error in creating a task is raised after all earlier results, so the first error does not depend on the number of
     workers.
     """
-    in_flight, upcoming = deque[Task[_T]](), iter(tasks)
+    in_flight, upcoming = deque[Task[T]](), iter(tasks)
     failure: Exception | None = None
     while failure is None:
         try:
@@ -82,7 +80,7 @@ class InlineExecutor:
     def close(self) -> None:
         """Do nothing, as no task is running."""
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+    def start[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> Task[T]:
         """Defer a task until its result is needed."""
         return partial(function, *arguments)
 
@@ -96,7 +94,7 @@ class ThreadExecutor:
         self.prefetch = 2 * count
         self._pool = ThreadPoolExecutor(count, "glasslog")
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+    def start[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> Task[T]:
         """Start a task on a thread, or run it inline if the system allows no more threads."""
         try:
             return self._pool.submit(function, *arguments).result
@@ -124,7 +122,7 @@ class ClusterExecutor:
             self._poll()
         return min(_PREFETCH_MAX, 2 * self._threads + 2)
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+    def start[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> Task[T]:
         """Start a task on the cluster. It is submitted again if its result takes very long.
 
         Raises:
@@ -132,7 +130,7 @@ class ClusterExecutor:
                 CLUSTER-03 if it raised an exception or killed its workers.
         """
 
-        def submit() -> futures.Future[_T]:
+        def submit() -> futures.Future[T]:
             try:
                 return self._dask.submit(function, *arguments)
             except Exception:  # noqa: BLE001  Dask raises many types once it has shut down
@@ -147,7 +145,7 @@ class ClusterExecutor:
             self._threads = 0
         self._polled_at = time.monotonic()
 
-    def _wait(self, submit: Callable[[], futures.Future[_T]], first: futures.Future[_T]) -> _T:
+    def _wait[T](self, submit: Callable[[], futures.Future[T]], first: futures.Future[T]) -> T:
         from concurrent.futures import FIRST_COMPLETED, wait
 
         attempts, began = [first], time.monotonic()

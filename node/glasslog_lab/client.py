@@ -593,5 +593,5 @@ def _read_receipt(key: str, ids: tuple[str, ...], state: Mapping[str, Any], name
     try:
         runs = tuple(Run(int(run["number"]), int(run["index"]), int(run["count"])) for run in state["runs"])
         return Receipt(key, ids, "published", runs, int(state["checkpoint"]), node=name)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise unexpected_response(name, 200) from None

@@ -185,7 +185,7 @@ class Spool:
         """Return the IDs of the check findings waived for the submission ``key``. A damaged file waives nothing."""
         try:
             return read_waivers(read_file(self.folder / "waivers" / key).decode().split())
-        except (OSError, ValueError, ProtocolError, OperatingError):
+        except OSError, ValueError, ProtocolError, OperatingError:
             return frozenset()
 
     def restore_waived(self, waivers: frozenset[str]) -> None:

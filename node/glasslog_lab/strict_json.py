@@ -9,12 +9,11 @@ import json
 import math
 import re
 from collections import Counter
-from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import in_utf8
 
-Json: TypeAlias = "dict[str, Json] | list[Json] | str | int | float | bool | None"
+type Json = dict[str, Json] | list[Json] | str | int | float | bool | None
 DEPTH_MAX = 64
 _DIGITS_MAX = 40
 EXACT_MAX = 2**53  # doubles above this cannot represent every integer

@@ -269,5 +269,5 @@ def _decode(line: str, word: str) -> bytes:
     """Decode the base64 after a keyword. The keyword itself is checked when the file is formatted again."""
     try:
         return base64.b64decode(line[len(word) :], validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise OperatingError("FOUND-01", f"its {word.strip()} line is incomplete", _AGAIN) from None

@@ -144,7 +144,7 @@ def take_waiting(first: TransportEvent, events: trio.MemoryReceiveChannel[Transp
             return
         try:
             event = events.receive_nowait()
-        except (trio.WouldBlock, trio.EndOfChannel):
+        except trio.WouldBlock, trio.EndOfChannel:
             return
 
 

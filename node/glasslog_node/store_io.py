@@ -7,14 +7,13 @@ from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from time import perf_counter, sleep, thread_time
-from typing import Any, TypeVar
+from typing import Any
 
 import trio
 
 from glasslog_node.network.socket_io import acquire
 from glasslog_store.finalized_log_reader import Ledger
 
-_T = TypeVar("_T")
 _CLIENTS = trio.CapacityLimiter(4)  # a separate limit, so that archive reads cannot use up the node's other threads
 _BURST_SECONDS = 0.002  # of reading without a pause; shorter sleeps would cost more than the reads
 _LEAF_SECONDS = 0.0001  # of indexing without a pause: several times what an ordinary leaf takes
@@ -33,7 +32,7 @@ class ReadBudget:
         self._owed = 0.0  # seconds of pause
         self._last_ended = 0.0
 
-    async def run(self, read: Callable[[], _T]) -> _T:
+    async def run[T](self, read: Callable[[], T]) -> T:
         """Wait for a turn, then read."""
         await acquire(self._turn)
         try:
@@ -78,7 +77,7 @@ def limit_client_reads() -> None:
     _budget.set(ReadBudget())
 
 
-async def read_without_blocking(read: Callable[[], _T], *, is_archived: bool) -> _T:
+async def read_without_blocking[T](read: Callable[[], T], *, is_archived: bool) -> T:
     """Run a client's read, in a thread if it may touch the archive: votes must not wait for slow storage (S16)."""
     if is_archived:
         return await trio.to_thread.run_sync(read, limiter=_CLIENTS)
@@ -102,7 +101,7 @@ def call_when_done(future: Future[Any], callback: Callable[[], None]) -> None:
     future.add_done_callback(schedule)
 
 
-async def await_commit(future: Future[_T]) -> _T:
+async def await_commit[T](future: Future[T]) -> T:
     """Return a commit's result once it is durable, or raise its error. Does not yield if the commit is already done."""
     if not future.done():
         done = trio.Event()

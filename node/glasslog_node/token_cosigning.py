@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import aclosing
 from math import inf
-from typing import TypeAlias
 
 import structlog
 import trio
@@ -18,7 +17,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_node.operations.status import Cause, State
 from glasslog_node.token_keys import TokenKeys, TokenProcess, describe_silence
 
-Cross: TypeAlias = Callable[[CosignatureMade | None], None]
+type Cross = Callable[[CosignatureMade | None], None]
 
 STALL_SECONDS = 5.0  # a token that is silent for this long makes the node not ready
 RETRY_SECONDS = 1.0

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Generator, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias, TypedDict, Unpack
+from typing import TYPE_CHECKING, NamedTuple, TypedDict, Unpack
 
 from glasslog.errors import ProtocolError
 from glasslog.trust.policy import Policy, select_validators
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from glasslog.claims.index.name_search import NameSearch
     from glasslog_reader.auditing.auditor import AuditOptions, Auditor
 
-Progress: TypeAlias = Callable[[], AbstractContextManager[Callable[[str, int, int], None] | None]]
+type Progress = Callable[[], AbstractContextManager[Callable[[str, int, int], None] | None]]
 """A function whose context lasts for one audit, and gives the callback for its stage, leaves done and total."""
 
 WAIT_SECONDS = 30.0

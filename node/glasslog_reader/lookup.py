@@ -20,7 +20,7 @@ from heapq import merge
 from itertools import groupby
 from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
 from glasslog.bundle.encoding import Bundle
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Entry", "Lookup", "Progress", "PublisherRecord"]
 
-Types: TypeAlias = Iterable[type[Predicate] | str]
+type Types = Iterable[type[Predicate] | str]
 
 UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index cannot be used
 BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search of members' entries

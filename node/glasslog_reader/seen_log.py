@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, NoReturn, TypeAlias
+from typing import Any, NoReturn
 
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.crypto.checkpoint import Checkpoint
@@ -42,7 +42,7 @@ _BUNDLES_READ = 16  # of one author's withdrawals in one run; the newest are tho
 _TRIES = 16
 _OBJECTING = frozenset([*Withdrawal.type_uris(), *CompromiseNotice.type_uris()])
 
-_Stored: TypeAlias = tuple[int, str, list[Any] | None]
+type _Stored = tuple[int, str, list[Any] | None]
 
 
 @dataclass(slots=True)

@@ -50,10 +50,10 @@ def _make_sampler(table: Table) -> Callable[[], float]:
         import numpy as np
     except ImportError:
         values = read_columns(table.packed)[2].tolist()
-        norm = math.sqrt(layers * sum(map(mul, values, values))) or 1.0
+        norm = math.sqrt(layers * sum(map(mul, values, values, strict=True))) or 1.0
         above = bytes([total + layers & 255 for total in sums])  # shifted to be unsigned
         rest = layers * sum(values)
-        return lambda: (sum(map(mul, values, secrets.token_bytes(size).translate(above))) - rest) / norm
+        return lambda: (sum(map(mul, values, secrets.token_bytes(size).translate(above), strict=False)) - rest) / norm
     measured = np.frombuffer(table.packed, ">i4")[2::3].astype(np.float64)
     measured /= math.sqrt(layers) * float(np.linalg.norm(measured)) or 1.0
     bits, generator = np.frombuffer(sums, np.int8).astype(np.float64), np.random.default_rng()

@@ -13,7 +13,6 @@ from concurrent.futures import Future, wait
 from functools import lru_cache
 from pathlib import Path
 from threading import Thread
-from typing import TypeVar
 
 from glasslog.crypto.merkle import hash_leaves
 from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries
@@ -26,8 +25,6 @@ from glasslog_store.damage import UnreadableLogError
 PATIENCE_SECONDS = 20.0  # per file: long enough for a disk to spin up, shorter than a service manager's stop timeout
 _TILE_BYTES_MAX = TILE_WIDTH * (2 + LEAF_BYTES_MAX)
 _CACHED_TILES = 4  # cached tiles; consecutive blocks often share a tile
-
-_T = TypeVar("_T")
 
 
 class ArchiveError(UnreadableLogError):
@@ -79,9 +76,9 @@ class Archive:
                 count += 1
         return count
 
-    def _access_with_timeout(self, index: int, operation: Callable[[Path], _T]) -> _T:
+    def _access_with_timeout[T](self, index: int, operation: Callable[[Path], T]) -> T:
         """Apply ``operation`` to a tile's file with a timeout. Fails immediately while an earlier call still hangs."""
-        answer: Future[_T] = Future()
+        answer: Future[T] = Future()
 
         def work() -> None:
             try:
@@ -98,7 +95,7 @@ class Archive:
         fact = f"the archive {self.folder} did not respond within {PATIENCE_SECONDS:.0f} s"
         raise ArchiveError("ARCHIVE-01", fact, "check its disk or network connection, then try again")
 
-    def _access(self, index: int, operation: Callable[[Path], _T]) -> _T:
+    def _access[T](self, index: int, operation: Callable[[Path], T]) -> T:
         path = self.folder / entries_path(index)
         try:
             return operation(path)

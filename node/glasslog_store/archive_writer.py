@@ -144,7 +144,7 @@ def _flush(path: Path) -> None:
     """Sync a file or folder and evict it from the page cache, so that the next read comes from disk."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    except (PermissionError, FileNotFoundError):
+    except PermissionError, FileNotFoundError:
         return  # a folder that this user can only traverse; a bad tile is reported when it is read
     try:
         os.fsync(descriptor)

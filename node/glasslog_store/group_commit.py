@@ -11,7 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from threading import Thread
-from typing import Any, TypeAlias, TypeVar, cast
+from typing import Any, cast
 
 import lmdb
 
@@ -21,8 +21,7 @@ from glasslog_store.lmdb_environment import PAGE_DAMAGE, Environment, WriteTxn, 
 from glasslog_store.own_rows import CheckedWrite
 from glasslog_store.rollback_guard import GuardFile
 
-T = TypeVar("T")
-Job: TypeAlias = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
+type Job = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
 
 GROUP_JOBS_MAX = 256
 _ROOM_BYTES = 1 << 20  # with less free space, an I/O error from LMDB means that the disk is full
@@ -53,7 +52,7 @@ class Writer:
         started_at = self._write_started_at
         return 0.0 if started_at is None else time.monotonic() - started_at
 
-    def submit(self, work: Callable[[WriteTxn], T]) -> Future[T]:
+    def submit[T](self, work: Callable[[WriteTxn], T]) -> Future[T]:
         """Queue ``work``; the future completes when its transaction and the rollback guard are on stable storage.
 
         ``work`` may raise ``RequestError`` before writing anything, which fails only that job. Any other exception

@@ -31,7 +31,7 @@ def is_index_right(folder: Path, log: LeafReader) -> bool:
     with closing(index):
         try:
             return index.is_right(log)
-        except (lmdb.Error, struct.error):
+        except lmdb.Error, struct.error:
             return False
 
 

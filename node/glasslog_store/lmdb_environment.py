@@ -12,7 +12,7 @@ from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, fields
 from pathlib import Path
-from typing import BinaryIO, TypeAlias
+from typing import BinaryIO
 
 import lmdb
 from lmdb import _Database as Handle
@@ -27,9 +27,9 @@ from glasslog_store.map_size import choose_map_bytes, read_address_space_limit
 from glasslog_store.rollback_guard import default_guard_path
 
 READERS_MAX = 510
-Database: TypeAlias = Handle
-ReadTxn: TypeAlias = "lmdb.Transaction[memoryview]"
-WriteTxn: TypeAlias = "lmdb.Transaction[bytes]"
+type Database = Handle
+type ReadTxn = lmdb.Transaction[memoryview]
+type WriteTxn = lmdb.Transaction[bytes]
 
 DATA_FILE = "data.mdb"
 OWNER_FILE = "owner.lock"
@@ -169,7 +169,7 @@ class _ReadTransaction:
     def __enter__(self) -> lmdb.Transaction[memoryview]:
         try:
             self._txn = self._environment.env.begin(buffers=True)
-        except (lmdb.Error, OSError):
+        except lmdb.Error, OSError:
             with store_errors("reading", self._environment.path):
                 raise
         return self._txn

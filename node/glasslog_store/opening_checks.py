@@ -204,7 +204,7 @@ def _is_certificate(log: VerifiedLedger, key: bytes) -> bool:
     try:
         epoch, view, kind = schema.read_view_kind_key(key)
         log.certificate(epoch, view, VoteKind(kind))
-    except (struct.error, ValueError, LogDamageError):
+    except struct.error, ValueError, LogDamageError:
         return False
     return True
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Self, TypeAlias, cast
+from typing import Any, Self, cast
 
 import lmdb
 
@@ -22,8 +22,8 @@ from glasslog_store import schema
 from glasslog_store.damage import OwnRowsDamageError
 from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn, is_current_version
 
-Rows: TypeAlias = dict[bytes, bytes]
-_Lookup: TypeAlias = "Callable[[bytes], bytes | memoryview | None]"
+Rows = dict[bytes, bytes]
+type _Lookup = Callable[[bytes], bytes | memoryview | None]
 
 # A table's place in this tuple is stored: it is the first byte of its rows' keys in the table `copies`.
 OWN_TABLES = ("meta", "tips", "votes", "proposals", "pending", "sealed", "eras", "epochs", "evidence", "notes")

@@ -123,7 +123,7 @@ class PageReader:
     def _read(self, offset: int, count: int) -> bytes | None:
         try:
             data = os.pread(self._descriptor, count, offset)
-        except (OSError, OverflowError):  # a bad sector, or a page number that is far too large
+        except OSError, OverflowError:  # a bad sector, or a page number that is far too large
             return None
         return data if len(data) == count else None
 

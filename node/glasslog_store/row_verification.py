@@ -189,7 +189,7 @@ def read_whole_row(value: bytes) -> list[bytes] | None:
     try:
         items = spool.batch_items(value)
         return items if len(items) == spool.batch_count(value) else None
-    except (ProtocolError, struct.error):
+    except ProtocolError, struct.error:
         return None
 
 
@@ -230,7 +230,7 @@ class SignedRecords:
             if name != "epochs" and checkpoint.size != schema.read_u64(value[:8]):
                 return False
             return self._is_signed(note, checkpoint.size) and self._is_of_log(checkpoint)
-        except (ProtocolError, IndexError):
+        except ProtocolError, IndexError:
             return False
 
     def _is_signed(self, note: Note, size: int) -> bool:

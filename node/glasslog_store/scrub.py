@@ -217,7 +217,7 @@ def _check_certificate(log: VerifiedLedger, key: bytes) -> None:
     try:
         epoch, view, kind = schema.read_view_kind_key(key)
         vote_kind = VoteKind(kind)
-    except (struct.error, ValueError):
+    except struct.error, ValueError:
         raise LogDamageError(log.environment.path, "the key of a certificate is malformed") from None
     log.certificate(epoch, view, vote_kind)
 

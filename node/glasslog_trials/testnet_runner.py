@@ -146,7 +146,7 @@ class Fleet:
         try:
             response = await client.get("/v1/status")
             value: dict[str, Any] = response.json()
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             return None
         return value if response.status_code == 200 else None
 
@@ -200,7 +200,7 @@ def _as_text(line: str) -> str:
     try:
         value: dict[str, Any] = json.loads(line)
         event = f"{str(value.pop('time'))[:19]} {value.pop('event')}"
-    except (ValueError, KeyError, AttributeError):
+    except ValueError, KeyError, AttributeError:
         return line
     return " ".join((event, *(f"{key}={item}" for key, item in value.items() if key not in {"level", "exception"})))
 

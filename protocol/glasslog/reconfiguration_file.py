@@ -13,7 +13,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from hashlib import sha256
-from typing import TypeVar
 
 from glasslog.consensus.change_validation import read_following
 from glasslog.consensus.closing_statement import ClosingStatement, check_closing, find_tip, read_closing
@@ -40,8 +39,6 @@ _LINE_CHARACTERS = 64
 _BEGIN, _END = "-----BEGIN GLASSLOG CHANGE-----", "-----END GLASSLOG CHANGE-----"
 _BLOCK = re.compile(f"{_BEGIN}(.*?){_END}", re.DOTALL)
 _MAILED = re.compile(r"[\s>]+")  # whitespace and quote marks that mail programs insert
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -309,7 +306,7 @@ class ChangeFile:
             raise DecodeError("CHANGE-07", fact)
         try:
             data = base64.b64decode(_MAILED.sub("", blocks[0]), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise DecodeError("CHANGE-07", "the reconfiguration's lines are not valid base64") from None
         data, known = data[:-_SUM_BYTES], data[-_SUM_BYTES:]
         if _checksum(data) != known:
@@ -346,6 +343,6 @@ def _checksum(data: bytes) -> bytes:
     return sha256(data).digest()[:_SUM_BYTES]
 
 
-def _read_list(r: ArrayReader, what: str, most: int, read: Callable[[ArrayReader], T]) -> tuple[T, ...]:
+def _read_list[T](r: ArrayReader, what: str, most: int, read: Callable[[ArrayReader], T]) -> tuple[T, ...]:
     listed = r.array(what, most=most)
     return tuple([read(listed) for _ in range(listed.left)])

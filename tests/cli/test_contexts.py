@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import pytest
 import trio
@@ -37,7 +37,7 @@ TOKEN = "t" * 43
 ATTEST = "attest model model.safetensors --no-cache"
 
 
-Cli: TypeAlias = Callable[[str], Outcome]
+type Cli = Callable[[str], Outcome]
 
 
 @dataclass

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 
@@ -19,7 +18,7 @@ from support.command_line import run_command
 
 pytestmark = pytest.mark.unit
 
-Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
+type Cli = Callable[[str], tuple[str, list[str]]]
 WRONG_PARENT = "ab" * 32
 
 

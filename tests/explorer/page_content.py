@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from explorer.javascript import ask
 from explorer.mirrors import write_mirror
 from support.audit_ledger import World
 
-Question: TypeAlias = "tuple[str, bytes | str | int | tuple[bytes, ...]]"
+type Question = tuple[str, bytes | str | int | tuple[bytes, ...]]
 
 
 def tell(logs: Mapping[str, tuple[World, Sequence[Question]]], folder: Path) -> dict[str, dict[Question, Any]]:

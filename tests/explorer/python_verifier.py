@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from hashlib import sha256
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from explorer.javascript import ask
 from glasslog.bundle.disclosure import check_openings
@@ -38,7 +38,6 @@ from glasslog.trust.policy import Bft, Policy, make_policy
 from glasslog.trust.tlog_proof import TlogProof
 from support.complete_blocks import verify_block
 
-T = TypeVar("T")
 Case = tuple[Any, ...]
 """The name of a format, and what is given to its reader."""
 _SAFE = 1 << 53
@@ -83,7 +82,7 @@ def plain(value: Any) -> Any:
             return value
 
 
-def holds(found: T) -> T:
+def holds[T](found: T) -> T:
     if not found:
         raise ProofError("PROOF-03", "it does not hold")
     return found

@@ -13,7 +13,7 @@ from math import prod
 from pathlib import Path
 from random import Random
 from tempfile import mkdtemp
-from typing import Any, TypeAlias
+from typing import Any
 
 import pytest
 from blake3 import blake3
@@ -37,7 +37,7 @@ from support.weights_files import (
     torch_zip_of,
 )
 
-Drop: TypeAlias = Mapping[str, bytes]
+type Drop = Mapping[str, bytes]
 MODEL = {"b": make_given("F32", (3, 5)), "a": make_given("F16", (7,), 2), "c": make_given("I8", (2, 2), 3)}
 WHOLE = make_safetensors(MODEL, {"format": "pt"})
 WORDS = gguf_pair("tokens", 9, struct.pack("<IQ", 8, 2) + gguf_text("a") + gguf_text("bc"))

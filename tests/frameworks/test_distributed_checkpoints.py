@@ -126,7 +126,7 @@ def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
             path = tmp_path / f"{dtype}-{name}"
             try:
                 write(state, path)
-            except (Exception, dcp.CheckpointException):  # noqa: BLE001  PyTorch cannot write this combination
+            except Exception, dcp.CheckpointException:  # noqa: BLE001  PyTorch cannot write this combination
                 continue
             roots.setdefault(str(dtype), set()).add(measure(path).content_root)
     assert roots.keys() >= {"torch.float4_e2m1fn_x2", "torch.complex32", "torch.bits8", "torch.uint64"}

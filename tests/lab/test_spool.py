@@ -142,7 +142,7 @@ def test_whatever_crashes_each_statement_enters_once(
                         spool.put(item)
                     with node.client(folder, patience=0) as client:
                         client.send_spool(wait=True)
-                except (CrashError, ClientError):
+                except CrashError, ClientError:
                     continue
         node.faults = []
         for item in items:

@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from dataclasses import asdict
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import trio
 from nacl.signing import SigningKey
@@ -43,8 +43,6 @@ QUICK = Timeouts(
     ping=FOREVER,
 )
 FOLDER = Path(__file__).parent
-
-EventT = TypeVar("EventT")
 
 
 def seed_of(name: str) -> bytes:
@@ -163,7 +161,7 @@ class Child:
         return self.process.poll() is None
 
 
-async def next_event(transport: Transport, kind: type[EventT], **wanted: Any) -> EventT:
+async def next_event[EventT](transport: Transport, kind: type[EventT], **wanted: Any) -> EventT:
     """The next event of this kind with these attributes; others are passed over."""
     with trio.fail_after(PATIENCE):
         while True:

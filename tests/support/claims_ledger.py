@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from typing import Any, TypeAlias
+from typing import Any
 
 from glasslog.audit import audit
 from glasslog.claims import Claims, Judgement, check_claims
@@ -84,7 +84,7 @@ def subject(algorithm: str, *words: object) -> Subject:
     return Subject(str(words[0]), {algorithm: root(*words)})
 
 
-Said: TypeAlias = "tuple[Predicate, Subject] | Statement | SealedEntry"
+type Said = tuple[Predicate, Subject] | Statement | SealedEntry
 
 
 @dataclass(frozen=True)

@@ -13,14 +13,14 @@ import shutil
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 
 from glasslog_artifacts.weights.logical_tensors import find_logical_tensors
 from glasslog_lab.derivation.rounding_bounds import round_to, to_bits
 
-Weights: TypeAlias = dict[str, Any]
+type Weights = dict[str, Any]
 TABLE, HEAD, FINAL_NORM = "model.embed_tokens.weight", "lm_head.weight", "model.norm.weight"
 GATE, UP, DOWN = "mlp.gate_proj.weight", "mlp.up_proj.weight", "mlp.down_proj.weight"
 QUERY, KEY, VALUE, OUT = (f"self_attn.{letter}_proj.weight" for letter in "qkvo")

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 
 from support.weights_files import Given, make_safetensors
 
-Weights: TypeAlias = Mapping[str, Any]  # arrays by name
+type Weights = Mapping[str, Any]  # arrays by name
 OWNER, OTHER = "lab-1.example", "lab-2.example"
 LAYERS = 8
 

@@ -148,7 +148,7 @@ def make_handler(witness: Witness) -> type[BaseHTTPRequestHandler]:
                 return
             try:
                 self.answer(*witness.add_checkpoint(body))
-            except (ValueError, IndexError):
+            except ValueError, IndexError:
                 self.answer(400, "text/plain", "bad request\n")
 
         def do_GET(self) -> None:

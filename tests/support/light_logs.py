@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import TypeVar
 
 from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import Cosignature
@@ -18,8 +17,6 @@ from glasslog.ledger.entry import Member
 from glasslog.ledger.membership import Membership
 from glasslog.light.errors import LightError
 from support.audit_ledger import NETWORK, ORIGIN, World, make_author, make_genesis, make_keys, make_validator
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -80,7 +77,7 @@ class SecondEpoch(World):
         return sign_by(self.founders, Checkpoint(ORIGIN, self.state.size, self.state.root))
 
 
-def attempt(work: Callable[[], T]) -> T | LightError:
+def attempt[T](work: Callable[[], T]) -> T | LightError:
     """What the work returns, or the refusal it ends in."""
     try:
         return work()

@@ -70,7 +70,9 @@ class ScriptedSponsor:
     def audit(self):
         """Return the registry of the whole log, and the IDs of the credited attestations in log order."""
         registry, credited = Registry(), []
-        for entry in filter(None, map(Entry.parse, range(len(self.log.world.leaves)), self.log.world.leaves)):
+        for entry in filter(
+            None, map(Entry.parse, range(len(self.log.world.leaves)), self.log.world.leaves, strict=True)
+        ):
             with suppress(ProtocolError):
                 parsed = verify_publisher_entry(entry.statement, self.log.genesis_hash)
                 if parsed is not None and registry.apply(entry.index, entry.author, parsed):

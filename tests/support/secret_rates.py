@@ -43,7 +43,7 @@ def _read(path: Path) -> object:
             return list(yaml.load_all(text, yaml.CBaseLoader))  # strings only; tags are ignored
         if path.suffix in (".json", ".toml"):
             return json.loads(text) if path.suffix == ".json" else tomllib.loads(text)
-    except (ValueError, yaml.YAMLError):
+    except ValueError, yaml.YAMLError:
         pass  # a template
     return {str(number): line for number, line in enumerate(text.splitlines(), 1)}
 

@@ -35,9 +35,7 @@ def clean_env() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 
 
-def make_environment(
-    config: pytest.Config, name: str, releases: Sequence[str], imports: str
-) -> Path:
+def make_environment(config: pytest.Config, name: str, releases: Sequence[str], imports: str) -> Path:
     """Return the Python of an environment with these releases; skip the test, and say why, where there can be none."""
     kept: pytest.Cache | None = getattr(config, "cache", None)  # absent under -p no:cacheprovider
     if kept is None:

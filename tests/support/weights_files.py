@@ -9,13 +9,13 @@ import struct
 import zipfile
 from collections.abc import Iterable, Mapping, Sequence
 from math import prod
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from blake3 import blake3
 
 from glasslog.weights.tensors import Tensor
 
-Sides: TypeAlias = tuple[int, ...]
+type Sides = tuple[int, ...]
 BITS = {"F64": 64, "I64": 64, "F32": 32, "I32": 32, "BF16": 16, "F16": 16, "U8": 8, "I8": 8, "BOOL": 8}
 STORAGES = {
     "F64": "Double",
@@ -48,7 +48,7 @@ class Given(NamedTuple):
     data: bytes
 
 
-Model: TypeAlias = Mapping[str, Given]
+type Model = Mapping[str, Given]
 
 
 def make_given(dtype: str, shape: Sides, seed: int = 1) -> Given:

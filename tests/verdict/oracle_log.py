@@ -54,7 +54,7 @@ def list_same_files(one, other):
     """Return whether both contents list files or a manifest, and these are the same (VD1)."""
     if one.files and other.files:
         ours, theirs = (sorted(list_digests(each).values(), key=lambda both: both[0]) for each in (one, other))
-        return len(ours) == len(theirs) and not any(map(differ, ours, theirs))
+        return len(ours) == len(theirs) and not any(map(differ, ours, theirs, strict=True))
     return one.manifest is not None and one.manifest == other.manifest
 
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath, PureWindowsPath
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from glasslog.predicates.reference_fields import ReferenceTarget
     from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 
-Facts: TypeAlias = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
+Facts = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
 
 _INDEXES = (b"glasslog-records-index/", b"glasslog-stored-index/")
 _INHERITED_FROM_MODEL = ("version", "license", "runs")  # the fields that a release copies from its model

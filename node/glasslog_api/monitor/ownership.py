@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias, cast
+from typing import TYPE_CHECKING, NamedTuple, cast
 from urllib.parse import unquote
 
 from glasslog.claims import Claims
@@ -41,7 +41,7 @@ class _OwnFingerprint(NamedTuple):
     matrices: Sequence[MatrixSigns]
 
 
-Prepared: TypeAlias = "dict[bytes, WatchedFingerprint]"
+type Prepared = dict[bytes, WatchedFingerprint]
 """The user's fingerprints by content root. They outlive a batch, because preparing one costs more than comparing."""
 
 

@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping
 from contextlib import closing
 from pathlib import Path
 from threading import Event, Thread
-from typing import TypeAlias
 
 from glasslog_api.monitor.outbox import Outbox, Queued
 from glasslog_host.errors import OperatingError, refuse
@@ -23,7 +22,7 @@ from glasslog_host.keys.key_files import read_private_file
 from glasslog_host.shell_commands import split_words
 from glasslog_host.text_files import quote
 
-Sink: TypeAlias = Callable[[Queued], str | None]
+type Sink = Callable[[Queued], str | None]
 """A function that delivers an alert, and returns the reason if that failed."""
 
 DELIVERY_SECONDS = 30.0

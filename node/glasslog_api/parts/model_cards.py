@@ -46,7 +46,7 @@ def list_stated_licences(card: bytes) -> list[str]:
     header = _FRONT_MATTER.match(card.removeprefix(BOM_UTF8))
     try:
         metadata = None if header is None else load_yaml(header[1], CARD_NAME)
-    except (ImportError, OperatingError):
+    except ImportError, OperatingError:
         return []
     if not isinstance(metadata, dict):
         return []

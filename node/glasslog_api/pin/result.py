@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from glasslog_api.verify.result import Reason
 
-Outcome: TypeAlias = Literal["pinned", "unchanged", "moved", "changed", "corrupt", "withdrawn", "unavailable", "failed"]
-Declared: TypeAlias = Literal["directly", "indirectly", "no"]
+type Outcome = Literal["pinned", "unchanged", "moved", "changed", "corrupt", "withdrawn", "unavailable", "failed"]
+type Declared = Literal["directly", "indirectly", "no"]
 
 _STATUSES: Mapping[Outcome, int] = {
     "changed": 1,

@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import cast
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.typed_attestation import Claim, P
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.predicates.base import Predicate, read_subjects
 from glasslog.predicates.publishers import Admission
 from glasslog_api.publish.own_entries import OwnEntries
@@ -68,7 +68,7 @@ class AuthorSearch:
         by_index = {entry.index: entry for entry in found}
         return [by_index[index] for index in sorted(by_index)]
 
-    def read(self, entries: Sequence[Entry], kind: type[P]) -> tuple[Claims, list[Claim[P]]]:
+    def read[P: Predicate](self, entries: Sequence[Entry], kind: type[P]) -> tuple[Claims, list[Claim[P]]]:
         """Return the log as the rules read it, with all publishers, and those of some entries that have one type."""
         store = _TolerantStore(self)
         store.load(entries)

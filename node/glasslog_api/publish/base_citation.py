@@ -105,7 +105,7 @@ def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | No
     """Return the attestation that the proof file of a base without a content root names, if these are its files."""
     try:
         released = None if own.lookup is None else read_proved(location, own.lookup)
-    except (OperatingError, ProtocolError):
+    except OperatingError, ProtocolError:
         return None  # `find_proved_base` says why
     if released is None or released.root is not None:
         return None

@@ -295,7 +295,7 @@ def _add_proved_attestation(reference: Resource, word: str, places: LookupSource
     try:
         with open_citing_log(places) as own:
             return ModelCiter(own, places.on_note, ignore_progress).cite_release(reference, released, claimed)
-    except (OperatingError, ProtocolError):  # attesting must work offline
+    except OperatingError, ProtocolError:  # attesting must work offline
         offline = ModelCiter(OwnEntries("publisher", None), places.on_note, ignore_progress)
         return offline.cite_release(reference, released, claimed)
 

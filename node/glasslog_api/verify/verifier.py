@@ -26,7 +26,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.index.logged_pins import LoggedPin
@@ -60,7 +60,7 @@ if TYPE_CHECKING:
     from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot
     from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
 
-_Result: TypeAlias = VerifiedFiles | VerificationError
+type _Result = VerifiedFiles | VerificationError
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 
 

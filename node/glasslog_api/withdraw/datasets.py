@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import NoReturn, TypeAlias
+from typing import NoReturn
 
 from glasslog.claims.index.typed_attestation import Claim, digest_of, key_title
 from glasslog.predicates.base import statement_id
@@ -33,7 +33,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import digest_file
 from glasslog_host.text_files import quote
 
-_Digests: TypeAlias = tuple[bytes, ...]  # the sorted SHA-256 of a dataset's files, whatever their names are
+type _Digests = tuple[bytes, ...]  # the sorted SHA-256 of a dataset's files, whatever their names are
 
 _DIGEST = re.compile(f"(?:{RECORDS}:|{STATEMENT}:)?([0-9a-fA-F]{{64}})")
 _INDEXES = ("*.records", f"{RECORDS_FOLDER}/datasets/*/*.records")  # of `attest dataset`, and of `record` and `publish`

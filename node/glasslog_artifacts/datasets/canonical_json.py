@@ -13,13 +13,12 @@ from dataclasses import dataclass
 from decimal import Decimal
 from math import isinf
 from operator import itemgetter
-from typing import TypeAlias
 
 DEPTH_MAX = 128
 ITEMS_MAX = 1_000_000
 LARGE_BYTES = 1 << 20  # a shorter text cannot exceed ITEMS_MAX
 
-Json: TypeAlias = "bool | int | float | str | Literal | list[Json] | dict[str, Json] | None"
+type Json = bool | int | float | str | Literal | list[Json] | dict[str, Json] | None
 
 
 class JsonError(ValueError):
@@ -76,7 +75,7 @@ def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
         for value, end in zip(values, ends, strict=True):
             if end > 2 * DEPTH_MAX:
                 _check_depth(value, 0)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return values if ends == tuple(map(len, decoded)) else None
 
@@ -227,7 +226,7 @@ def _make_encoder() -> Callable[[Json, int], Iterable[str]]:
         encoder: Callable[[Json, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
             None, _ENCODER.default, json.encoder.encode_basestring, None, ":", ",", False, False, False
         )
-    except (KeyError, TypeError):  # it is undocumented
+    except KeyError, TypeError:  # it is undocumented
         return lambda value, _: [_encode(value)]
     return encoder
 

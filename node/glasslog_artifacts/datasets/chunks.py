@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from itertools import pairwise
-from typing import TYPE_CHECKING, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Protocol
 
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING, is_newer
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 
 
 _SECRET = b"glasslog/partial-index/v1\0"
-Source: TypeAlias = int | str | None  # a column index, or a constant that all rows have
-Members: TypeAlias = Mapping[str, Source]  # in canonical order
+type Source = int | str | None  # a column index, or a constant that all rows have
+type Members = Mapping[str, Source]  # in canonical order
 
 FILE_OPENING_BYTES = 4 << 10  # opening a file costs as much as digesting this many bytes
 

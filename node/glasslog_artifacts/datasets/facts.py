@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from datetime import UTC, date, datetime
 from decimal import Decimal, InvalidOperation
 from pathlib import Path
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from glasslog.encoding.codec import Map
 from glasslog.predicates.dataset import Dataset
@@ -20,7 +20,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table, quote
 
-Facts: TypeAlias = dict[str, Any]  # predicate fields as JSON
+Facts = dict[str, Any]  # predicate fields as JSON
 
 # The explorer links only these (D35).
 _CONTACT = re.compile(r"mailto:[\w.+-]+@[\w-]+(?:\.[\w-]+)+|https://[\w.:-]+(?:[/?#][!-~]*)?", re.ASCII)

@@ -6,7 +6,7 @@ import codecs
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog_artifacts.datasets.readers.source_files import EXPANSION_MAX, SourceFile
 from glasslog_host.errors import OperatingError
@@ -14,7 +14,7 @@ from glasslog_host.text_files import quote
 
 READING = 3  # the current reading version (D16)
 
-RecordFormat: TypeAlias = Literal[
+type RecordFormat = Literal[
     "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc", "unzipped"
 ]  # "unzipped" is internal: each member of a ZIP archive is one record
 FORMATS: tuple[RecordFormat, ...] = (
@@ -53,8 +53,8 @@ BY_SUFFIX: Mapping[str, RecordFormat] = {
     ".feather": "arrow",
 }
 
-ReadPlan: TypeAlias = list[tuple[SourceFile, RecordFormat | None]]  # each file's format; None if it has no records
-PartitionColumns: TypeAlias = tuple[tuple[str, str | None], ...]  # partition columns, as (name, value)
+type ReadPlan = list[tuple[SourceFile, RecordFormat | None]]  # each file's format; None if it has no records
+type PartitionColumns = tuple[tuple[str, str | None], ...]  # partition columns, as (name, value)
 _LINES_MAX = 30  # of notes
 SEPARATORS = {
     "\\t": "\t",
@@ -159,7 +159,7 @@ def _is_encoding(name: str) -> bool:
     try:
         codecs.getincrementaldecoder(name)
         return "a,1\n".encode(name).decode(name) == "a,1\n"
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return False
 
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache, partial
 from itertools import islice
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from unicodedata import normalize
 
 from glasslog.detection.overlap.ngrams import read_text
@@ -27,7 +27,7 @@ TEXT_BYTES_MAX = 1 << 20  # of a file, archive member or line that is treated as
 _HEAD_BYTES = 4_096
 _LISTED = 512  # records per batch; each may be large
 
-Meaning: TypeAlias = "Json | bytes"  # the input of a normal form; for content that is not text, its digest
+type Meaning = Json | bytes  # the input of a normal form; for content that is not text, its digest
 NORMAL_FORM = 1
 
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
@@ -35,7 +35,7 @@ _NUMBER_CHARACTERS_MAX = 40
 _FLAGS = {"true", "false"}
 _FIRST = frozenset("-0123456789tTfF")  # the first characters of numbers and booleans
 
-_Compose: TypeAlias = Callable[[str], str]
+type _Compose = Callable[[str], str]
 _compose_unpinned: _Compose = partial(normalize, "NFC")
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from glasslog_artifacts.datasets.record_digests import Meaning, Record
 
@@ -25,8 +24,8 @@ _WORDS: Mapping[type, str] = {
 }
 _NORMAL = "normal"
 
-Members: TypeAlias = tuple[tuple[str, str], ...] | None  # an object's field names and value types
-RecordShape: TypeAlias = tuple[str, Members]  # a record's kind and fields
+type Members = tuple[tuple[str, str], ...] | None  # an object's field names and value types
+type RecordShape = tuple[str, Members]  # a record's kind and fields
 
 
 def _members(value: Meaning) -> Members:

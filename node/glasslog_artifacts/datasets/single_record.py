@@ -8,7 +8,7 @@ import struct
 from collections.abc import Iterator, Sequence
 from itertools import islice, product
 from pathlib import Path
-from typing import Any, Literal, TypeAlias, cast
+from typing import Any, Literal, cast
 
 from glasslog_artifacts.datasets.canonical_json import JsonError, parse, write
 from glasslog_artifacts.datasets.readers.content_kinds import ContentKind, classify_file
@@ -21,7 +21,7 @@ from glasslog_host.text_files import quote
 
 _ROUNDINGS_MAX = 512
 _DECIMAL = re.compile(r"-?[0-9]{1,20}\.[0-9]{1,20}(?:[eE][+-]?[0-9]{1,2})?")
-RecordKind: TypeAlias = Literal["bytes", "json", "typed", "sample"]
+type RecordKind = Literal["bytes", "json", "typed", "sample"]
 KINDS_BY_HAND: tuple[RecordKind, ...] = ("bytes", "json", "typed", "sample")
 
 

@@ -9,7 +9,7 @@ import codecs
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
@@ -23,12 +23,12 @@ from glasslog_artifacts.datasets.record_digests import NORMAL_FORM, TEXT_BYTES_M
 LINES_MAX = 256
 _LONG_BYTES = TEXT_BYTES_MAX // 2  # a file of twice this size has no normal form, and another copy may add white space
 
-Doubt: TypeAlias = Literal["number", "newer", "long"]
+type Doubt = Literal["number", "newer", "long"]
 
 _NUMBER = re.compile(r"[-+., ]*[0-9][-+., 0-9eE]*")
 _ROW = re.compile(r'\{ ?".*\}')
-Unit: TypeAlias = Literal["file", "line", "field", "rows", "partly"]
-_Proofs: TypeAlias = Mapping[Asked, Inclusion | Exclusion]
+type Unit = Literal["file", "line", "field", "rows", "partly"]
+type _Proofs = Mapping[Asked, Inclusion | Exclusion]
 
 _FILES = {"file:bytes", "tar:bytes", "zip:bytes", "warc:bytes"}
 _ROWS = {"jsonl:json", "csv:json", "tsv:json", "parquet:json", "arrow:json", "tar:sample"}

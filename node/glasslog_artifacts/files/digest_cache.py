@@ -69,7 +69,7 @@ def flush_writes(places: Iterable[str | Path]) -> bool:
                     return False
             finally:
                 os.close(descriptor)
-    except (OSError, AttributeError, ImportError, TypeError):  # the last three: no ctypes, or not Linux
+    except OSError, AttributeError, ImportError, TypeError:  # the last three: no ctypes, or not Linux
         return False
     return True
 
@@ -103,7 +103,7 @@ class Cache:
 
         try:
             return cbor2.loads(body)
-        except (ValueError, TypeError, cbor2.CBORError):  # the checksum matches, but glasslog did not write it
+        except ValueError, TypeError, cbor2.CBORError:  # the checksum matches, but glasslog did not write it
             return None
 
     def store(self, name: str, record: object) -> None:

@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from itertools import chain
 from operator import attrgetter, itemgetter
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog_artifacts.file_names import is_utf8
 from glasslog_host.files.file_io import NOFOLLOW, NONBLOCK, PLAIN
@@ -35,8 +35,8 @@ _TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean p
 _IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
 _LOCAL = str | Path  # built once: a union costs more than the test that uses it
 
-Place: TypeAlias = "str | Path | StoredObject"  # a listed file's real path, or an object in a store
-PlainKey: TypeAlias = tuple[int, int, int, int, int]  # equals a `FileKey`, and costs less
+type Place = str | Path | StoredObject  # a listed file's real path, or an object in a store
+type PlainKey = tuple[int, int, int, int, int]  # equals a `FileKey`, and costs less
 read_key: Callable[[os.stat_result], PlainKey] = attrgetter("st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns")
 
 

@@ -11,7 +11,7 @@ import stat
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from glasslog_artifacts.hub.hub_addresses import FULL_COMMIT, Choose, HubPin, Kind
 from glasslog_host.errors import refuse
@@ -22,9 +22,9 @@ if TYPE_CHECKING:
     from glasslog_artifacts.files.object_stores import ObjectTree
 
 
-Skip: TypeAlias = Callable[[str], bool]
+type Skip = Callable[[str], bool]
 """A predicate that returns whether to ignore a file, given its relative POSIX path."""
-Where: TypeAlias = "str | os.PathLike[str] | Location"
+type Where = str | os.PathLike[str] | Location
 
 _URL = re.compile(r"(?:\w+::)*(?P<scheme>[A-Za-z][A-Za-z0-9+.-]+)://")
 # An unescaped password may contain "/" and "@", so it extends to the last "@". A colon followed by digits is a port.

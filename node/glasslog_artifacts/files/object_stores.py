@@ -517,7 +517,7 @@ def _find_status(error: BaseException) -> int | None:
     response: Any = getattr(error, "response", None)
     try:
         return int(response["ResponseMetadata"]["HTTPStatusCode"])
-    except (TypeError, KeyError):
+    except TypeError, KeyError:
         status = getattr(error, "status", None)
         return status if isinstance(status, int) else None
 

@@ -119,7 +119,7 @@ def _is_message(text: str, name: str) -> bool:
         return _SENTENCE.fullmatch(text) is not None
     try:
         value: object = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     if not isinstance(value, dict):
         return False

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Sequence
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 from urllib.parse import unquote
 
 from glasslog_artifacts.file_names import escapes_folder
 from glasslog_host.errors import refuse
 
-Kind: TypeAlias = Literal["model", "dataset"]
-Choose: TypeAlias = Callable[[Sequence[str], Collection[str]], Sequence[str]]
+type Kind = Literal["model", "dataset"]
+type Choose = Callable[[Sequence[str], Collection[str]], Sequence[str]]
 """A function that returns the files to download, given all files of a Hub repository and those already cached."""
 _HUB_URL = re.compile(
     r"hf://(?:(?P<kind>model|dataset)s/)?(?P<repository>[\w.-]+(?:/[\w.-]+)?)"

@@ -8,7 +8,7 @@ import ssl
 from enum import Enum, auto
 from http import HTTPStatus
 from importlib import import_module
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.request import getproxies, proxy_bypass
 
 from glasslog_host.errors import OperatingError
@@ -17,7 +17,7 @@ from glasslog_host.http.http_connection import read_retry_after
 from glasslog_host.http.http_messages import TEMPORARY, blame_proxy
 from glasslog_host.http.http_routes import AUTHORITY_VARIABLES, find_unusable_authorities
 
-Foreign: TypeAlias = Any
+type Foreign = Any
 """The lazily imported module ``huggingface_hub``, or one of its objects."""
 
 LOG_IN = "run `hf auth login` or set HF_TOKEN"

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 
 from glasslog_artifacts.weights.readers.dtypes import GGML_TYPES
 
-Array: TypeAlias = Any  # a NumPy array; NumPy's own types add little, and type checkers disagree on them
+type Array = Any  # a NumPy array; NumPy's own types add little, and type checkers disagree on them
 
 
 @dataclass(frozen=True, slots=True)

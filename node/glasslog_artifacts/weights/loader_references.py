@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeAlias, cast
+from typing import Any, NamedTuple, cast
 from urllib.parse import quote as escape
 
 from glasslog_artifacts.hub.hub_addresses import REPOSITORY_NAME, find_hub_repository
@@ -33,7 +33,7 @@ _ONEFORMER_CLASSES, _RAG_DATASET = "shi-labs/oneformer_demo", "wiki_dpr"  # the 
 _FRONT_MATTER = re.compile(r"\s*---[\r\n](.*?)[\r\n]---[ \t]*(?:\r?\n|\Z)", re.DOTALL)  # as the Hub's client finds it
 _PLAIN_PRIOR = re.compile(r"""^prior:[\s\['"-]*([^\s\]'",]+)""", re.MULTILINE)
 
-_Object: TypeAlias = dict[str, object]
+type _Object = dict[str, object]
 
 
 class LoaderReference(NamedTuple):

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
-from typing import NoReturn, TypeAlias, cast
+from typing import NoReturn, cast
 
 from glasslog.weights.tensors import Tensor, content_root
 from glasslog_artifacts.file_names import UnicodeNames
@@ -54,7 +54,7 @@ _NOT_SHARDS = re.compile(
     re.IGNORECASE,
 )
 
-MatchShard: TypeAlias = Callable[[str], re.Match[str] | None]
+type MatchShard = Callable[[str], re.Match[str] | None]
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.weights.tensors import Tensor
 from glasslog_artifacts.file_names import is_name, locate
@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
 Progress = Callable[[int], None]  # called with each count of bytes read, from any thread
 
-_T = TypeVar("_T")
 _IGNORED = ".git"  # top level only: not part of the model, and with Git LFS as large again
 
 
@@ -245,7 +244,7 @@ def _list(
     def is_left_out(name: str) -> bool:
         return location.is_folder and (is_download_metadata(name) or (skip is not None and skip(name)))
 
-    def check(name: str, find: Callable[[], _T]) -> _T | None:
+    def check[T](name: str, find: Callable[[], T]) -> T | None:
         try:
             if not is_left_out(name):
                 _check_name(name)

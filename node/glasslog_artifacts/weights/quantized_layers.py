@@ -190,7 +190,7 @@ def parse_object(data: bytes, name: str) -> dict[str, Any]:
     """Parse a JSON object; raises LayoutError for anything else."""
     try:
         value = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         value = None
     if not is_dict(value):
         raise LayoutError(f"{quote(name)} is not a JSON object")

@@ -365,8 +365,8 @@ def _find_scaled(layer: Layer) -> Layout:
     named = [layer.find_setting("weight_block_size"), *(scheme.get("block_structure") for scheme in schemes)]
     named += [[1, scheme["group_size"]] for scheme in schemes if scheme.get("group_size") not in (None, -1)]
     tiles = {(rows, require_size(columns, "row length")), (1, columns)}
-    named = [tile for tile in named if is_list(tile) and len(tile) == 2]
-    tiles |= {(require_size(tile[0], "block size"), require_size(tile[1], "block size")) for tile in named}
+    pairs = [tile for tile in named if is_list(tile) and len(tile) == 2]
+    tiles |= {(require_size(tile[0], "block size"), require_size(tile[1], "block size")) for tile in pairs}
     fitting = {(min(down, rows), min(across, columns)) for down, across in tiles}
     fitting = {tile for tile in fitting if grid == (_divide_up(rows, tile[0]), _divide_up(columns, tile[1]))}
     if len(fitting) != 1:

@@ -77,7 +77,7 @@ def _read_total_size(index: HashedFile, place: Place) -> int | None:
 def _parse(text: str | bytes) -> object:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -83,7 +83,7 @@ def read_vocabulary(location: Location, stored: Mapping[str, StoredTensor]) -> V
             data = location.read_file(name, FILE_BYTES_MAX)
             if data and (found := _parse(name, data.decode("utf-8-sig"))):
                 return found
-        except (ValueError, TypeError, LookupError, AttributeError, RecursionError):  # any JSON may be there
+        except ValueError, TypeError, LookupError, AttributeError, RecursionError:  # any JSON may be there
             continue
         except OperatingError as error:
             if error.code != "FILE-09":

@@ -490,4 +490,7 @@ def _align(heads: tuple[str, ...], cells: Sequence[tuple[str, ...]]) -> list[str
     """Align a table: the first column to the right, the others to the left. An empty table has no header."""
     rows = [heads, *cells] if cells else []
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["  ".join([first.rjust(widths[0]), *map(str.ljust, rest, widths[1:])]).rstrip() for first, *rest in rows]
+    return [
+        "  ".join([first.rjust(widths[0]), *map(str.ljust, rest, widths[1:], strict=False)]).rstrip()
+        for first, *rest in rows
+    ]

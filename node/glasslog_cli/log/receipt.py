@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import typer
 
@@ -30,7 +30,6 @@ from glasslog_host.shell_commands import format_command
 ANSWER_SECONDS = 10.0
 SOURCES_MAX = 256
 
-T = TypeVar("T")
 _ENTRY = "The file of a Signed Statement, its SHA-256, or a log index."
 _NODE_HELP = "A validator's address: http://HOST:PORT or unix:PATH."
 _OUTPUT = "Write the Signed Statement together with its receipts, as a Transparent Statement."
@@ -104,7 +103,7 @@ class ReceiptCollector:
             raise RequestError("RECEIPT-05", fact, step, status=0)
         return key
 
-    def _ask_all(self, question: Callable[[NodeClient], T]) -> dict[str, T]:
+    def _ask_all[T](self, question: Callable[[NodeClient], T]) -> dict[str, T]:
         def ask(address: str) -> T | None:
             try:
                 with NodeClient(address, None, timeout=ANSWER_SECONDS) as node:

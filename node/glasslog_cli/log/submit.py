@@ -197,7 +197,7 @@ def _check_withdrawals(body: bytes, media_type: str, node: Path | str | None, wa
 
     try:
         statements = [decode_statement(item) for item in list_items(body, media_type)]
-    except (RequestError, ProtocolError):
+    except RequestError, ProtocolError:
         return  # the pre-submission check or the node says what is malformed
     check_targets(statements, str(node), waivers, None)
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 import typer
 
@@ -47,7 +47,7 @@ from glasslog_node.operations.reconfiguration import begin_change, decide_change
 from glasslog_store.lmdb_environment import OWNER_FILE
 from glasslog_store.rollback_guard import adopt_guard, create_guard, default_guard_path
 
-Report: TypeAlias = Callable[[str], None]
+type Report = Callable[[str], None]
 
 _FILES = (
     "Change files to merge, and newcomers' cards, which become your node's peers. Without --output, the first change "

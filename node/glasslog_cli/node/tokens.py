@@ -161,7 +161,7 @@ def _split(data: bytes, path: Path) -> tuple[dict[str, Any], list[dict[str, Any]
     table = parse_config_file(data, path)
     try:
         return table, [dict(token) for token in table.setdefault("http", {}).pop("tokens", [])]
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         refuse("ACCESS-09", f"http.tokens in {path} is not a list of tables")
 
 

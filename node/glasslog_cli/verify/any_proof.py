@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, TypeAlias
+from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn
 
 import typer
 
@@ -32,10 +32,9 @@ from glasslog_host.text_files import in_utf8
 if TYPE_CHECKING:
     from glasslog.trust.policy import Policy
 
-Outcome: TypeAlias = "tuple[dict[str, object], list[str]]"
+type Outcome = tuple[dict[str, object], list[str]]
 """A verification result: a JSON object and lines of text."""
 
-_P = ParamSpec("_P")
 _BYTES_MAX = 64 << 20  # the largest input is a report
 _OBJECTS_PER_COLLECTION = 50_000
 _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
@@ -329,7 +328,7 @@ class _ProofInput:
         return self.policy
 
 
-def _delegate(verifier: Callable[_P, None], *arguments: _P.args, **options: _P.kwargs) -> None:
+def _delegate[**P](verifier: Callable[P, None], *arguments: P.args, **options: P.kwargs) -> None:
     """Call the verifier for one type of proof, and turn an invalid proof into exit status 1.
 
     The caller has already read the other inputs, so their errors are not blamed on the proof.

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, redirect_stdout
 from pathlib import Path
-from typing import NoReturn, TypeAlias
+from typing import NoReturn
 
 import typer
 
@@ -24,7 +24,7 @@ from glasslog_cli.verify import command
 from glasslog_cli.verify.model import WARN_ONLY
 from glasslog_host.errors import OperatingError, refuse
 
-_Verdict: TypeAlias = VerifiedModel | VerificationError
+type _Verdict = VerifiedModel | VerificationError
 
 _WORDS = {0: "verified", REFUSED: "refused", UNDETERMINED: "undetermined"}
 _REASONS_SHOWN = 3

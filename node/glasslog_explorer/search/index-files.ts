@@ -182,7 +182,7 @@ export class IndexFolder {
 }
 
 function checkRows(path: string, data: Uint8Array, leaves: number): void {
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const row = data.subarray(at, at + ROW_BYTES_MIN + (data[at + 12] ?? 0));
     at += ROW_BYTES_MIN + (row[12] ?? 0);
     if (at > data.length || !ROLES[row[5] ?? -1] || row.subarray(13).some((place) => place * WIDTH >= leaves)) {
@@ -193,7 +193,7 @@ function checkRows(path: string, data: Uint8Array, leaves: number): void {
 
 /** Add the complete rows with a prefix to `kept`, and return the bytes after the last complete row. */
 function selectRows(data: Uint8Array, prefix: Uint8Array, kept: Uint8Array[]): Uint8Array {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const end = at + ROW_BYTES_MIN + (data[at + 12] ?? 0);
     if (end > data.length) return data.subarray(at);
     const mayMatch = data[at] === prefix[0] && data[at + 1] === prefix[1];

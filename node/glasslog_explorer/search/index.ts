@@ -166,7 +166,7 @@ class IndexFinder implements Finder {
     const question = questionOf(query);
     const term = question?.wanted[0];
     if (!term) return counts;
-    for (const left = [...this.#counted]; left.length; ) {
+    for (const left = [...this.#counted]; left.length;) {
       const requests = left.splice(0, COUNTED_AT_ONCE).map((range) => this.#folder.rows(range, term, question.type));
       for (const { role, count } of (await Promise.all(requests)).flat()) add(role, count);
     }

@@ -51,7 +51,7 @@ export class NameSearcher implements NameSearch {
   /** Nothing is consumed before it has been read, so that a step that failed can be repeated. */
   async next(): Promise<NameHit[]> {
     this.#unread ??= await this.#plan();
-    for (let bytes = 0; this.#unread.length && (!bytes || (!this.#waiting.length && bytes < STEP_BYTES)); ) {
+    for (let bytes = 0; this.#unread.length && (!bytes || (!this.#waiting.length && bytes < STEP_BYTES));) {
       bytes += await this.#read(this.#unread.slice(0, WAVE).map(([bundle]) => bundle));
       this.#unread = this.#unread.slice(WAVE).filter(([, rank]) => this.#isWanted(rank));
     }
@@ -91,7 +91,7 @@ export class NameSearcher implements NameSearch {
     }));
     const ranks = new Map<number, number>();
     this.listed = 0;
-    for (const left = variants.length ? [...scope.parts] : []; left.length; ) {
+    for (const left = variants.length ? [...scope.parts] : []; left.length;) {
       const parts = left.splice(0, RANGES_AT_ONCE).map(async ({ range, from }) => {
         for (const [bundle, rank] of await this.#rank(range, from, variants)) {
           if (bundle * WIDTH >= from) ranks.set(bundle, Math.min(rank, ranks.get(bundle) ?? rank));

@@ -124,7 +124,7 @@ export class QueryRunner {
 /** Take the next candidate bundles, until they promise enough hits or fill a batch. */
 async function take(candidates: AsyncGenerator<Candidate>, needed: number): Promise<Candidate[]> {
   const wave: Candidate[] = [];
-  for (let promised = 0; promised < needed && wave.length < WAVE; ) {
+  for (let promised = 0; promised < needed && wave.length < WAVE;) {
     const { done, value } = await candidates.next();
     if (done) break;
     wave.push(value);

@@ -41,7 +41,7 @@ export async function seek(
   let bundle = bundleOf(from);
   let found = await look(bundle);
   // The longer the search takes, the more bundles are requested concurrently.
-  for (let seen = 0; found === undefined && bundle !== last; ) {
+  for (let seen = 0; found === undefined && bundle !== last;) {
     const looks: ReturnType<typeof look>[] = [];
     while (looks.length < Math.min(Math.ceil(seen / 2) || 1, AT_ONCE_MAX) && bundle !== last) {
       const [hinted, step] = [await next(bundle), Math.sign(last - bundle)];

@@ -94,7 +94,7 @@ export class Epochs {
   async waived(): Promise<EpochLabel[]> {
     if (!(await this.genesis()).isWaived) return [];
     const [labels, newest] = [[] as EpochLabel[], await this.newest()];
-    for (let epoch: Epoch | null = await this.get(1); epoch && isWaived(epoch.members); ) {
+    for (let epoch: Epoch | null = await this.get(1); epoch && isWaived(epoch.members);) {
       const next: Epoch | null = epoch.number < newest ? await this.get(epoch.number + 1) : null;
       labels.push({ first: epoch.begins, last: next && next.begins - 1, independence: epoch.independence });
       epoch = next;

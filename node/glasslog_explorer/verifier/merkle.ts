@@ -40,7 +40,7 @@ export function leftSize(size: number): number {
 /** Return the subtrees whose roots are the path of a leaf, its sibling first. */
 export function pathSpans(index: number, size: number): Span[] {
   const spans: Span[] = [];
-  for (let [start, end] = [0, size]; end - start > 1; ) {
+  for (let [start, end] = [0, size]; end - start > 1;) {
     const middle = start + leftSize(end - start);
     spans.unshift(index < middle ? [middle, end] : [start, middle]);
     [start, end] = index < middle ? [start, middle] : [middle, end];

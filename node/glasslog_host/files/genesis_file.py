@@ -120,7 +120,7 @@ def load_genesis(path: Path) -> NetworkGenesis:
 def _leaf(number: int, line: str) -> bytes:
     try:
         leaf = base64.b64decode(line.rpartition(" ")[2], validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise OperatingError("GENESIS-05", f"line {number} does not end in a base64 leaf") from None
     if len(leaf) > LEAF_BYTES_MAX:
         raise OperatingError("GENESIS-05", f"line {number} has an oversized leaf of {len(leaf)} bytes")

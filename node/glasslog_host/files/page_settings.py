@@ -47,7 +47,7 @@ def find_network(page: bytes) -> Network | None:
         if len(copies) > COPIES_MAX or not all(is_name(name) for name, _ in copies) or not settings["policy"].isascii():
             return None
         return Network(settings["policy"], bytes.fromhex(settings["genesis"]), settings["origin"], copies)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return None
 
 

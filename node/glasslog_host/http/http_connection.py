@@ -241,7 +241,7 @@ def read_retry_after(headers: Mapping[str, str]) -> float | None:
 def _read_date(value: str) -> float | None:
     try:
         return parsedate_to_datetime(value).timestamp() if value else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -7,12 +7,12 @@ import ssl
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from urllib.parse import urljoin
 
 from glasslog_host.http.http_routes import ProxySettingError, Route, find_unusable_authorities, hide_login
 
-Condense: TypeAlias = Callable[[Iterable[bytes]], bytes]
+type Condense = Callable[[Iterable[bytes]], bytes]
 """A function that reads a body of any length in parts, and returns what to keep. A retry calls it again."""
 
 REDIRECTS = frozenset((301, 302, 303, 307, 308))

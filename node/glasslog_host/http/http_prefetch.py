@@ -7,12 +7,11 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from threading import Condition, Thread
 from time import monotonic
-from typing import TypeAlias
 
 from glasslog_host.http.http_client import TRIES, WAIT_SECONDS_MAX, ConnectionPool
 from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 
-File: TypeAlias = tuple[str, int]
+type File = tuple[str, int]
 """A path below the server's address, and the file's size limit."""
 
 CONNECTIONS_MAX = 32

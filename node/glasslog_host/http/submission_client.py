@@ -17,7 +17,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from math import inf
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.text.durations import format_duration
 from glasslog_host.http.client_errors import (
@@ -45,8 +45,7 @@ _PAUSE_SECONDS_MAX = 3.0
 _JITTER_SECONDS = 0.1  # so that clients that failed together do not retry together
 _NODES_OWN_KEY = re.compile("[0-9a-f]{32}")
 
-_T = TypeVar("_T")
-Progress: TypeAlias = Mapping[str, Any]
+type Progress = Mapping[str, Any]
 
 
 class SubmissionClient(ABC):
@@ -234,12 +233,12 @@ class SubmissionClient(ABC):
         return state
 
 
-def keep_trying(
-    attempt: Callable[[int], _T],
+def keep_trying[T](
+    attempt: Callable[[int], T],
     find_patience: Callable[[ClientError], float],
     sleep: Callable[[float], None] | None = None,
     since: float | None = None,
-) -> _T:
+) -> T:
     """Call ``attempt`` with the number of failures so far, with growing pauses, until it succeeds.
 
     An error is raised once the seconds that ``find_patience`` gives for it have passed. They count from the monotonic
@@ -269,7 +268,7 @@ def _read_object(response: HttpResponse) -> dict[str, Any] | None:
     """Return the response's JSON object, or None if the body is anything else."""
     try:
         value: object = json.loads(response.body[:_JSON_BYTES_MAX])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return cast("dict[str, Any]", value) if isinstance(value, dict) else None
 

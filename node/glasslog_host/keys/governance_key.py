@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
@@ -14,7 +14,7 @@ from glasslog_host.keys.pkcs11_uri import TokenUri, is_uri
 if TYPE_CHECKING:
     from glasslog_host.keys.pkcs11_keys import Token
 
-Governance: TypeAlias = "Path | Token"
+type Governance = Path | Token
 
 
 @contextmanager

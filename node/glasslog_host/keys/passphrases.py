@@ -114,7 +114,7 @@ def find_pin(source: Path | None, what: str) -> str | None:
         return typed
     try:
         return read_passphrase(path).decode()
-    except (OperatingError, UnicodeDecodeError):
+    except OperatingError, UnicodeDecodeError:
         file = "the file that pin-source names" if source else f"the credential {PIN_CREDENTIAL}"
         step = "name a file that you can read, with the PIN on its first line"
         raise OperatingError("PKCS11-04", f"{file} cannot be read, or holds no PIN", step) from None

@@ -38,7 +38,7 @@ class AdapterConfig:
         data = self._adapter.location.read_file(ADAPTER_CONFIG, _CONFIG_BYTES_MAX)
         try:
             values: object = json.loads(data or b"")
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             values = None
         if not isinstance(values, dict):
             fact = f"{self._adapter.label} has no readable {ADAPTER_CONFIG}, so the adapter's scale is unknown"
@@ -56,7 +56,7 @@ class AdapterConfig:
             patterns: Mapping[str, Any] = self._values.get("alpha_pattern") or {}
             alphas = (alpha for pattern, alpha in patterns.items() if re.match(rf"(.*\.)?({pattern})$", target))
             alpha = float(next(alphas, self._values.get("lora_alpha", "")))
-        except (AttributeError, TypeError, ValueError, OverflowError, re.error):
+        except AttributeError, TypeError, ValueError, OverflowError, re.error:
             alpha = float("nan")
         if not isfinite(alpha):
             raise MismatchError(f"{ADAPTER_CONFIG} of {self._adapter.label} has no valid lora_alpha or alpha_pattern")

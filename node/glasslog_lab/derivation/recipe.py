@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import isfinite, prod
-from typing import Any, NamedTuple, NoReturn, TypeAlias
+from typing import Any, NamedTuple, NoReturn
 
 from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
@@ -26,8 +26,8 @@ UPDATE_TYPES = ("F32", "F16", "BF16")
 SUMS = ("lora", "dora", "mean")
 """The operations whose result depends on the order of additions."""
 
-Shape: TypeAlias = tuple[int, ...]
-Key: TypeAlias = tuple[str, Shape, bytes]
+type Shape = tuple[int, ...]
+type Key = tuple[str, Shape, bytes]
 """A tensor without its name: dtype, shape and content digest."""
 
 

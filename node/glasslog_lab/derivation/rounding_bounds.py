@@ -7,14 +7,14 @@ rounding both ends of an interval gives the interval of the rounded value.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 
 from glasslog_artifacts.weights.readers.dtypes import BITS
 
-Array: TypeAlias = Any  # a NumPy array of any dtype and shape
-Interval: TypeAlias = tuple[Array, Array]
+type Array = Any  # a NumPy array of any dtype and shape
+type Interval = tuple[Array, Array]
 
 ROUNDOFF = {"F64": 2.0**-53, "F32": 2.0**-24, "F16": 2.0**-11, "BF16": 2.0**-8}
 """The largest relative error of rounding to each type."""

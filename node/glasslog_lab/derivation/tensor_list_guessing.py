@@ -10,7 +10,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from typing import TypeAlias
 from urllib.parse import unquote
 
 from glasslog.crypto import merkle
@@ -18,7 +17,7 @@ from glasslog.weights.tensors import Tensor
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_lab.derivation.tensor_names import PEFT_PREFIX, list_splits, parse_lora, plain
 
-Tensors: TypeAlias = Sequence[Tensor]
+type Tensors = Sequence[Tensor]
 
 _TABLES_MAX = 8
 _TABLE = re.compile(r"(.*\.)?(wte|shared|embed_in|[a-z_]*embed[a-z_]*)\.weight")

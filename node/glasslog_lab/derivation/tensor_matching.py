@@ -6,7 +6,6 @@ import re
 from collections import defaultdict, deque
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import permutations
-from typing import TypeAlias
 
 from glasslog.weights.tensors import Tensor
 from glasslog_lab.derivation.recipe import (
@@ -29,9 +28,9 @@ from glasslog_lab.derivation.recipe import (
 from glasslog_lab.derivation.recipe_evaluation import Evaluator
 from glasslog_lab.derivation.tensor_names import find_layer, find_shift, plain
 
-Pool: TypeAlias = Sequence[tuple[str, Node]]
+type Pool = Sequence[tuple[str, Node]]
 """Source tensors as ``ref`` nodes, each with its name stripped of wrappers."""
-Digests: TypeAlias = dict[Hashable, bytes]
+Digests = dict[Hashable, bytes]
 """A cache of expression digests, keyed by operand content, because many states share most tensors."""
 
 _EXPERT = re.compile(r"(?P<module>.*experts?)\.(?P<number>\d{1,9})\.(?P<role>.+)")
@@ -218,7 +217,7 @@ def list_fused(pool: Pool) -> Iterator[tuple[str, Node]]:
         yield from ((module, stack(*row)) for row in rows)
         for first, second in permutations(rows[:_SIBLINGS_MAX], 2):
             if (len(first), first[0].dtype, first[0].shape) == (len(second), second[0].dtype, second[0].shape):
-                yield module, stack(*map(concat, first, second))
+                yield module, stack(*map(concat, first, second, strict=True))
 
 
 def _list_joined(pool: Pool, shapes: Collection[Shape]) -> Iterator[Node]:

@@ -62,7 +62,7 @@ def list_signers(chain: Sequence[x509.Certificate]) -> list[x509.Certificate]:
 def _signs_itself(certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(certificate)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 from shlex import quote
-from typing import TypeAlias
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -63,8 +62,8 @@ _PKCS12 = b"\x02\x01\x03\x30"  # version 3, followed by a SEQUENCE
 _KEY_BYTES_MAX = 1 << 16
 _RSA_BITS_MIN = 2048
 _RSA_BITS_MAX = 16_384
-PublicKey: TypeAlias = ec.EllipticCurvePublicKey | ed25519.Ed25519PublicKey | rsa.RSAPublicKey
-PrivateKey: TypeAlias = ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey
+type PublicKey = ec.EllipticCurvePublicKey | ed25519.Ed25519PublicKey | rsa.RSAPublicKey
+type PrivateKey = ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey
 
 _PUBLIC_READERS: Sequence[Callable[[bytes], object]] = (
     lambda data: x509.load_pem_x509_certificate(data).public_key(),
@@ -100,7 +99,7 @@ def describe_key(data: bytes, path: Path) -> tuple[str, str] | None:
 def _is_jwk(data: bytes) -> bool:
     try:
         value: object = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return isinstance(value, dict) and ("kty" in value or "keys" in value)
 

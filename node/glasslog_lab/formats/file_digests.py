@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, cast
 
 from glasslog.text.plurals import count_of
 from glasslog_artifacts.file_names import UnicodeNames, locate
@@ -33,7 +33,6 @@ _CHUNK_BYTES = 4 << 20
 _FILES_MAX = 10_000
 _OBJECTS_AT_ONCE = 16
 _LEFT_SHOWN = 4
-_F = TypeVar("_F", ModelFacts, DatasetFacts)
 
 
 class _Hash(Protocol):
@@ -80,7 +79,9 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
     return replace(imported, models=models, datasets=datasets, unchecked=unchecked, notes=notes)
 
 
-def _check_files(facts: _F, folder: Location, present: Sequence[FileFact], left: list[str]) -> _F:
+def _check_files[F: (ModelFacts, DatasetFacts)](
+    facts: F, folder: Location, present: Sequence[FileFact], left: list[str]
+) -> F:
     """Verify a model's or dataset's files; if it has a digest but no file names, search for that digest."""
     if facts.files or not (stated := _strong(facts.digests)):
         return replace(facts, files=tuple(_check_file(file, folder, left) for file in facts.files))
@@ -152,7 +153,7 @@ def _list_files(files: Location) -> Iterator[tuple[str, Path | StoredObject]]:
         found = ((path.relative_to(storage).as_posix(), path) for path in paths)
     else:
         found = [(storage.name, storage)]
-    for number, file in enumerate(found):
+    for number, file in enumerate[tuple[str, "Path | StoredObject"]](found):
         if number >= _FILES_MAX:
             raise refusal("IMPORT-03", str(files), f"has over {_FILES_MAX} files", "give the file alone")
         yield file

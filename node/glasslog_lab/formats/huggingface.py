@@ -96,7 +96,7 @@ def add_adapter_base(declared: DeclaredFacts, configuration: bytes | None) -> De
     """Add the base model in a PEFT adapter's configuration, which a loader fetches whatever the card says."""
     try:
         name = json.loads(configuration or b"{}").get("base_model_name_or_path")
-    except (AttributeError, RecursionError, ValueError):
+    except AttributeError, RecursionError, ValueError:
         return declared
     if not isinstance(name, str) or not name or (declared.base_models and find_repository(name) is None):
         return declared  # a path on the trainer's machine is the base that the card names

@@ -144,7 +144,7 @@ def _name_of(run: Path) -> str:
     """Return a run's display name, or an empty string if it cannot be read."""
     try:
         return (run / "tags" / "mlflow.runName").read_text("utf-8")[:80]
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return ""
 
 

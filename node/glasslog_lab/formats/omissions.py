@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
 
-_T = TypeVar("_T")
 _UNUSABLE = "malformed, or of an unknown algorithm"
 _REPEATED = "another value follows for the same algorithm"
 
@@ -26,12 +24,12 @@ class Omissions:
             self._shortened.setdefault((what, size), set()).add(text)
         return text[:size]
 
-    def limit(self, items: Sequence[_T], what: str, count: int) -> Sequence[_T]:
+    def limit[T](self, items: Sequence[T], what: str, count: int) -> Sequence[T]:
         """Return the first ``count`` items."""
         self.add(len(items[count:]), len(items), what, f"an attestation lists only the first {count}")
         return items[:count]
 
-    def select(self, items: Sequence[_T], is_kept: Callable[[_T], object], what: str, why: str) -> list[_T]:
+    def select[T](self, items: Sequence[T], is_kept: Callable[[T], object], what: str, why: str) -> list[T]:
         """Return the items that pass a test; ``why`` describes the others."""
         kept = [item for item in items if is_kept(item)]
         self.add(len(items) - len(kept), len(items), what, why)

@@ -85,7 +85,7 @@ def _make_loader() -> type[yaml.SafeLoader]:
     class Loader(yaml.SafeLoader):
         depth = 0
 
-        def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
+        def compose_node(self, parent: yaml.Node | None, index: yaml.Node | int | None) -> yaml.Node:
             event = cast("yaml.Event", cast("Any", self).peek_event())  # untyped in the stubs
             if isinstance(event, yaml.AliasEvent) or getattr(event, "anchor", None) is not None:
                 raise refusal("IMPORT-14", self.name, "uses an anchor or alias, which can expand without bound")

@@ -15,7 +15,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
@@ -65,7 +65,7 @@ _FILES_MAX = 200  # further files are listed only in the stored original
 _TOO_LONG = "STMT-01"
 _PLAIN_ID = re.compile("[A-Za-z0-9_-]{1,64}")  # invocation IDs that are URLs are not published
 _LANGUAGE = re.compile("[a-z]{2,3}(-[A-Za-z0-9]{1,8})*")
-_Relation: TypeAlias = Literal["finetune", "adapter", "merge", "quantized", "distilled"]
+type _Relation = Literal["finetune", "adapter", "merge", "quantized", "distilled"]
 _RELATIONS: tuple[_Relation, ...] = ("finetune", "adapter", "merge", "quantized", "distilled")
 
 
@@ -297,7 +297,7 @@ def _time(text: str | None) -> str | None:
     """Normalise a time to UTC with second precision; return None for an invalid date."""
     try:
         time = None if text is None else datetime.fromisoformat(text).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return None if time is None else time.isoformat(timespec="seconds").replace("+00:00", "Z")
 

@@ -6,12 +6,11 @@ An array of words has one row per word and one column per chunk or node, so each
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
 
-_Words: TypeAlias = NDArray[np.uint32]
+type _Words = NDArray[np.uint32]
 
 _CHUNK, _BLOCK = 1024, 64
 _PASS_BYTES = 4096 * _CHUNK  # hashed at once, which bounds the memory

@@ -98,7 +98,7 @@ class JournalCache:
             self._prefix = _Prefix(size, chain.number, open_at, checksum, self._hash_tail(size))
             state = {"prefix": asdict(self._prefix), "counts": asdict(counts), "chain": chain.save_state()}
             self._write(chain.known, json.dumps(state).encode())
-        except (OSError, struct.error):
+        except OSError, struct.error:
             self._size = 0  # the next snapshot replaces the file
 
     def _write(self, roots: Roots, state: bytes) -> None:

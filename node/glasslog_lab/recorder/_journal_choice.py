@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import TypeAlias
 
 from glasslog.custody import Chain, RunStart
 from glasslog_host.errors import OperatingError
@@ -18,9 +17,9 @@ from glasslog_lab.recorder._start_origin import find_earlier_run
 from glasslog_lab.recorder.environment import DATASETS, WEIGHTS, is_same_model
 from glasslog_lab.recorder.journal import Journal, JournalFile, read_start
 
-_WeightsTest: TypeAlias = Callable[[Path, Chain], bool]
+type _WeightsTest = Callable[[Path, Chain], bool]
 # Given a journal, whether the job loaded weights that are neither a base model nor what that run began with.
-OriginTest: TypeAlias = Callable[[Path], bool]
+type OriginTest = Callable[[Path], bool]
 # The chains of the journals that were passed over, each with its file's size and time of change.
 # Each run of a sweep inspects all earlier journals.
 _passed_over: dict[Path, tuple[tuple[int, int], Chain]] = {}

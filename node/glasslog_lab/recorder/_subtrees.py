@@ -17,7 +17,7 @@ from blake3 import blake3
 from glasslog_host.native_extension import has_native_extension
 
 if TYPE_CHECKING:
-    from typing_extensions import Buffer
+    from collections.abc import Buffer
 
 _CHUNK, _VALUE, _CHECKSUM = 1024, 32, 8
 _HEADER = struct.Struct("<3Q")  # the range's start and end, and the size of the whole

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
 from math import prod
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from glasslog.crypto import merkle
 from glasslog.encoding import codec
@@ -16,21 +16,21 @@ from glasslog.weights.tensors import TENSOR_DOMAIN, Tensor
 from glasslog_artifacts.weights.readers.dtypes import BITS, byte_count
 
 if TYPE_CHECKING:
+    from collections.abc import Buffer
+
     from blake3 import blake3
-    from typing_extensions import Buffer
 
 _TREE_PREFIX_BYTES = 1 + len(TENSOR_DOMAIN)
-_T = TypeVar("_T")
-Later: TypeAlias = _T | Callable[[], _T]  # a value, or a function that the recorder calls on a background thread
+type Later[T] = T | Callable[[], T]  # a value, or a function that the recorder calls on a background thread
 WIDE_FLOATS = frozenset({"F32", "F64"})  # the types that a bfloat16 release casts
 
 
-class Deferred(Generic[_T]):
+class Deferred[T]:
     """A function that is called at most once, by whichever thread first needs its result."""
 
-    def __init__(self, compute: Callable[[], _T]) -> None:
-        self._compute: Callable[[], _T] | None = compute
-        self._results, self._lock = list[_T](), threading.Lock()
+    def __init__(self, compute: Callable[[], T]) -> None:
+        self._compute: Callable[[], T] | None = compute
+        self._results, self._lock = list[T](), threading.Lock()
         self._error: Exception | None = None
 
     @property
@@ -38,7 +38,7 @@ class Deferred(Generic[_T]):
         """Whether a call returns without waiting."""
         return self._compute is None
 
-    def __call__(self) -> _T:
+    def __call__(self) -> T:
         """Return the value, and compute it first if nobody has."""
         with self._lock:
             if self._compute is not None:
@@ -68,7 +68,7 @@ class Memory(NamedTuple):
     data: Buffer
 
 
-Form: TypeAlias = dict[bytes, bytes]
+Form = dict[bytes, bytes]
 """A map from each tensor's name to its encoded name, type and shape: the prefix of its Merkle leaf."""
 
 
@@ -126,10 +126,10 @@ def root_of(tensors: Tensors, digest: Callable[[Iterable[Memory]], bytes] | None
     return tensors if tensors is None or isinstance(tensors, bytes) else (digest or content_root)(tensors)
 
 
-def resolve(later: Later[_T]) -> _T:
+def resolve[T](later: Later[T]) -> T:
     """Return a value that may have been deferred."""
     value: Any = later() if callable(later) else later
-    return cast("_T", value)
+    return cast("T", value)
 
 
 def content_root(tensors: Iterable[Memory]) -> bytes:

@@ -127,7 +127,7 @@ def _git_commit() -> str | None:
             check=False,
             timeout=2,
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None
     return done.stdout.strip() if done.returncode == 0 else None
 

@@ -114,7 +114,7 @@ def watch(notes: Path, command: Sequence[str]) -> None:
     """Start a detached watcher that prints the outcome after this process exits, and gets none of its signals."""
     try:
         descriptor, wait = _prepare_wait(os.getpid())
-    except (OSError, AttributeError):  # Linux before 5.3: only a Python command reports
+    except OSError, AttributeError:  # Linux before 5.3: only a Python command reports
         return
     if child := os.fork():
         with suppress(ChildProcessError):  # SIGCHLD is ignored
@@ -228,7 +228,7 @@ def _has_project_licence(started_in: Path) -> bool:
         except FileNotFoundError:
             if os.path.lexists(folder / ".git"):
                 break
-        except (OSError, TypeError, ValueError):
+        except OSError, TypeError, ValueError:
             break
     return False
 

@@ -264,7 +264,7 @@ class _ReportingLoader(Loader):
         """Load the module, then report it."""
         if module.__spec__ is not None:
             module.__spec__.loader = self._loader
-        module.__loader__ = self._loader
+        module.__loader__ = self._loader  # type: ignore[assignment]  # the stubs demand the removed load_module
         self._loader.exec_module(module)
         self._on_loaded(module)
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.submission.node_address import format_node_command
 
-State: TypeAlias = Literal["spooled", "taken", "published"]
+type State = Literal["spooled", "taken", "published"]
 
 
 @dataclass(frozen=True, slots=True)

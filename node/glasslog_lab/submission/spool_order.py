@@ -52,7 +52,7 @@ def _select_protective(spool: Spool, names: Sequence[str]) -> list[str]:
         try:
             file = spool.read(names[position])
             return [] if file is None else list(cut_items(file.body, file.media_type))
-        except (OperatingError, ProtocolError):  # it is reported when its turn comes
+        except OperatingError, ProtocolError:  # it is reported when its turn comes
             return []
 
     index = DependencyIndex()

@@ -14,12 +14,12 @@ from collections import deque
 from collections.abc import Mapping
 from copy import copy
 from pathlib import Path
-from typing import Any, Self, TypeAlias
+from typing import Any, Self
 
 from glasslog_lab.detection.watermark.logits_update import Array, Watermarker
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Tokenizer, Vocabulary
 
-Model: TypeAlias = Any  # transformers is optional
+type Model = Any  # transformers is optional
 
 _POSITIONAL = ("inputs", "generation_config", "logits_processor", "stopping_criteria", "prefix_allowed_tokens_fn")
 _ROLLBACK_STEPS = 128  # speculative decoding rejects fewer tokens than this; beyond it the text is read again

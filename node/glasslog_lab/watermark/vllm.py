@@ -22,7 +22,7 @@ from functools import cache
 from importlib import import_module
 from itertools import islice
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from glasslog_host.errors import refuse
 from glasslog_lab.detection.watermark.key_file import ServingKey
@@ -34,7 +34,7 @@ TRUST_VARIABLE = "GLASSLOG_COINS_TRUST_REQUESTS"
 OPTION = "coins"
 GREEDY = 1e-5  # vLLM decodes greedily below this temperature
 _SWITCH = {"true": True, "1": True, "1.0": True, "false": False, "0": False, "0.0": False}
-Foreign: TypeAlias = Any  # vLLM's own types; vLLM is optional
+type Foreign = Any  # vLLM's own types; vLLM is optional
 
 
 def _list_interfaces() -> Iterator[type]:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import structlog
 import trio
@@ -21,8 +21,8 @@ from glasslog_host.errors import RequestError
 from glasslog_host.files.file_io import describe_os_error, sync_folder
 from glasslog_host.files.node_owner import make_folder, open_or_create
 
-Stream: TypeAlias = Literal["admin", "denials", "requests"]
-Record: TypeAlias = dict[str, object]
+type Stream = Literal["admin", "denials", "requests"]
+type Record = dict[str, object]
 
 FLUSH_SECONDS = 1.0
 COMMIT_SECONDS = 10.0

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import date
 from pathlib import Path
-from typing import Annotated, Any, Literal, TypeVar
+from typing import Annotated, Any, Literal
 
 import httpx
 import structlog
@@ -54,7 +54,6 @@ _CLIENTS_MAX = 65_536
 _POLL_SECONDS = 0.05
 _FORECAST_SECONDS = 0.25  # between two questions to the node about its budget, because anybody can cause them
 _LIMITS = BodyLimits(BODY_BYTES_MAX, 20.0)
-T = TypeVar("T")
 _Endpoint = Callable[[Request], Awaitable[Response]]
 _AddForecast = Callable[[SubmissionState], Awaitable[SubmissionState]]
 _Amount = Annotated[int, Field(ge=0, lt=1 << 53)]
@@ -353,7 +352,7 @@ def _describe(view: View, publisher: bytes, sponsor: str) -> dict[str, object]:
     }
 
 
-def _require(service: T | None) -> T:
+def _require[T](service: T | None) -> T:
     if service is None:
         raise RequestError("RELAY-01", "this node does not relay for publishers", status=404)
     return service

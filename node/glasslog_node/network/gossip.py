@@ -12,7 +12,7 @@ import secrets
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Any, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import trio
 from libp2p.custom_types import TProtocol
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-Deliver: TypeAlias = "Callable[[ID, bytes], Awaitable[None]]"
+type Deliver = Callable[[ID, bytes], Awaitable[None]]
 
 PROTOCOLS = ("/meshsub/1.1.0",)  # 1.2 only adds IDONTWANT, of no use for small messages
 RPC_BYTES_MAX = 1 << 20

@@ -412,7 +412,7 @@ class Libp2pTransport(Transport):
             try:
                 await exchange_verdicts(session.stream, TWIN, peer=peer.name)
                 await session.connection.yamux.ended.wait()  # let it close first, or our verdict could be lost
-            except (StreamEnded, ProtocolError):
+            except StreamEnded, ProtocolError:
                 return
 
     def _replaces(self, peer: _Peer, new: _Session, old: _Session) -> bool:

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 import trio
 
@@ -114,7 +114,7 @@ class GossipReceived:
     data: bytes
 
 
-TransportEvent: TypeAlias = PeerConnected | PeerLost | DuplicateReported | MessageReceived | GossipReceived
+type TransportEvent = PeerConnected | PeerLost | DuplicateReported | MessageReceived | GossipReceived
 
 
 @dataclass(frozen=True, slots=True)

@@ -273,7 +273,7 @@ class YamuxConnection:
                     self._on_bytes(piece)
         except ConnectionEnded as end:
             self.close(str(end))
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             self.close("connection broken")
 
     async def open_stream(self) -> YamuxStream:
@@ -353,7 +353,7 @@ class YamuxConnection:
                 raise ConnectionEnded(self._ended)
             await self._wire.send_all(frame)
             is_complete = True
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             self.close("connection broken")
             raise ConnectionEnded("connection broken") from None
         finally:

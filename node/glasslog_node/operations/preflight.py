@@ -285,7 +285,7 @@ def _is_clock_synchronized() -> bool:
     """Return whether the kernel reports a synchronized clock. The call is read-only, because ``modes`` is 0."""
     try:
         return 0 <= int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(512))) < _TIME_ERROR
-    except (OSError, AttributeError):  # adjtimex is not available
+    except OSError, AttributeError:  # adjtimex is not available
         return False
 
 

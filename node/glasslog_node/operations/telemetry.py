@@ -98,7 +98,7 @@ class _StructlogHandler(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         try:
             event = record.getMessage()
-        except (TypeError, ValueError):  # a library's arguments do not match its format string
+        except TypeError, ValueError:  # a library's arguments do not match its format string
             event = str(record.msg)
         logger: structlog.typing.FilteringBoundLogger = structlog.get_logger()
         logger.log(record.levelno, event, library=record.name, exc_info=record.exc_info)

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 import cbor2
 import trio
@@ -46,7 +46,6 @@ _OTHER_NAMES_MAX = 32  # per publisher: any member can admit an ID under any num
 _NAMES, _ADMISSION, _LABEL, _USAGE = b"N", b"A", b"L", b"U"  # the registry's own keys begin in lower case
 _FOLDED = str.maketrans("01", "ol", "-.")
 _MAP = 5  # the CBOR major type of a statement
-T = TypeVar("T")
 
 
 class Usage(NamedTuple):
@@ -148,7 +147,7 @@ class RelayState:
         while not await trio.to_thread.run_sync(self.advance, self.store.size, limiter=self._thread):
             pass
 
-    async def use(self, publisher: bytes | None, work: Callable[[View], T]) -> T:
+    async def use[T](self, publisher: bytes | None, work: Callable[[View], T]) -> T:
         """Run ``work`` on a view that includes the spool's admissions and its items of one publisher.
 
         Raises:
@@ -175,7 +174,7 @@ class RelayState:
             await trio.to_thread.run_sync(self._table.close, limiter=self._thread)  # the node may have replaced it
         raise RequestError("RELAY-02", fact, status=503)
 
-    def _try(
+    def _try[T](
         self, size: int, pending: list[Item], publisher: bytes | None, work: Callable[[View], T]
     ) -> tuple[T] | None:
         if self._writes:

@@ -9,7 +9,6 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeAlias
 
 import trio
 
@@ -33,8 +32,8 @@ _START = (
     "If it has tried, follow specs/guides/runbooks/damaged-disk.md"
 )
 
-Finding: TypeAlias = str | OperatingError  # what is well now, or what is not
-SiteCheck: TypeAlias = Callable[[NodeConfig], Awaitable[None]]
+type Finding = str | OperatingError  # what is well now, or what is not
+type SiteCheck = Callable[[NodeConfig], Awaitable[None]]
 
 
 async def scrub_store(config: NodeConfig, check_site: SiteCheck, *, is_by_node: bool) -> list[Finding]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
-from typing import Generic, TypeVar
 
 import httpx
 import trio
@@ -27,11 +26,8 @@ WAITING_MAX = 64
 KEPT_MAX = 4_096
 KEYS_SECONDS = 60.0
 
-K = TypeVar("K")
-V = TypeVar("V")
 
-
-class _RequestQueue(Generic[K, V]):
+class _RequestQueue[K, V]:
     """A throttled queue and cache for one kind of request to the signing node, independent of the other kinds."""
 
     def __init__(self) -> None:

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from shlex import quote
-from typing import TypeAlias
 
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric import padding
@@ -29,8 +28,8 @@ from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files.file_io import read_small
 
-MlDsaKey: TypeAlias = MLDSA44PublicKey | MLDSA65PublicKey | MLDSA87PublicKey
-IssuerKey: TypeAlias = EllipticCurvePublicKey | Ed25519PublicKey | RSAPublicKey | MlDsaKey
+type MlDsaKey = MLDSA44PublicKey | MLDSA65PublicKey | MLDSA87PublicKey
+IssuerKey = EllipticCurvePublicKey | Ed25519PublicKey | RSAPublicKey | MlDsaKey
 
 FILE_BYTES_MAX = 1 << 20
 # COSE algorithms (RFC 9053, RFC 8230, RFC 9864, RFC 9964) by the kind of key that they need.

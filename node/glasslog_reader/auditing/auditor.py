@@ -222,6 +222,6 @@ def _is_large(log: str) -> bool:
     """Return whether ``log`` is an LMDB folder that is large enough to audit in parallel."""
     try:
         size = (Path(log) / "data.mdb").stat().st_size if log else 0
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False  # an unreadable path is reported when the log is opened
     return size >= (_LARGE_BYTES if can_fork() else PARALLEL_LEAVES_MIN * _LEAF_BYTES)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator
 from hashlib import blake2b
-from typing import TypeAlias
 
 import cbor2
 
@@ -17,7 +16,7 @@ from glasslog.claims.rules.single_pass import Checked
 from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
 from glasslog_reader.trusted_examiners import view_trusting
 
-CheckEach: TypeAlias = Callable[[Iterable[int]], Iterable[RecordedCheck]]
+type CheckEach = Callable[[Iterable[int]], Iterable[RecordedCheck]]
 """A function that checks the members' attestations at some log indices."""
 
 _TABLES = {

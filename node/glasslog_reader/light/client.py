@@ -12,7 +12,6 @@ from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from time import time
-from typing import TypeVar
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
@@ -33,7 +32,6 @@ from glasslog_reader.witnessing.witnessed_log import LaggingWitnessError, Witnes
 
 PATIENCE_SECONDS = 60.0
 _TRIES = 16
-_T = TypeVar("_T")
 
 
 class LightClient:
@@ -226,7 +224,7 @@ class LightClient:
 
         return self._step(adopt)
 
-    def _step(self, work: Callable[[TrustedLog], tuple[TrustedLog, _T]]) -> _T:
+    def _step[T](self, work: Callable[[TrustedLog], tuple[TrustedLog, T]]) -> T:
         """Apply ``work`` to the trusted state and save the result, retrying if another process changed the state."""
         for _ in range(_TRIES):
             data, saved = self._read()

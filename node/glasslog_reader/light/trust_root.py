@@ -172,7 +172,7 @@ def _follow_from_policy(trusted: TrustedLog, source: Upstream, reader: SourceRea
     try:
         proofs = find_transitions(start, source, reader.read_epoch()).hand_overs
         return trusted.restart_from(start).follow(reader, proofs) if proofs else None
-    except (ForkError, RollbackError):
+    except ForkError, RollbackError:
         raise
     except LightError:
         return None

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import accumulate, pairwise
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from unicodedata import east_asian_width
 
 import networkx as nx
@@ -37,10 +37,10 @@ _BREAKS = frozenset(" -./_,:@")
 _NAMED = "name:"  # key prefix of a node that has no digest
 _WIDE = frozenset("MWmw@%—")
 
-Spot: TypeAlias = "tuple[float, float]"
-Position: TypeAlias = "tuple[float, float, float]"
+type Spot = tuple[float, float]
+type Position = tuple[float, float, float]
 """The position of an item in a layer: its centre along the layer, and where it begins and ends across the layer."""
-Key: TypeAlias = "tuple[str, str, int]"
+type Key = tuple[str, str, int]
 """An item in a layer of the drawing: a node as (digest, "", 0), or an edge that crosses it as (source, target, row)."""
 
 
@@ -138,7 +138,7 @@ class _Graph:
         return "plain" if self.parts[digest].author else "missing"
 
 
-_BoxText: TypeAlias = "Sequence[tuple[str, bool]]"
+type _BoxText = Sequence[tuple[str, bool]]
 """A box's lines, each with a flag that says whether it is part of the node's name."""
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from glasslog.text.sentences import format_log_indices
 from glasslog_reader.lineage.layout import Layout
@@ -34,7 +34,7 @@ TONES = {
 }
 DASHED = ("missing", "flagged")  # the tones of a drawing's dashed boxes
 
-Style: TypeAlias = Literal[
+type Style = Literal[
     "title", "name", "heading", "subheading", "value", "strong", "label", "plain", "small", "note", "reply"
 ]
 
@@ -100,7 +100,7 @@ class Drawing:
     narrow: Layout | None = None
 
 
-Block: TypeAlias = "Text | Bullets | Table | Facts | Panel | Row | Drawing"
+type Block = Text | Bullets | Table | Facts | Panel | Row | Drawing
 
 
 @dataclass(frozen=True, slots=True)

@@ -61,49 +61,12 @@ def _split(text: str) -> Iterator[str]:
     yield text[start:]
 
 
-def order_runs(levels: list[int]) -> list[int]:
-    """Return the left-to-right order of a line's runs, given their embedding levels (UAX 9, rule L2)."""
-    order = list(range(len(levels)))
-    for level in range(max(levels, default=0), 0, -1):
-        turned = list[int]()
-        for high, group in groupby(order, lambda place: levels[place] >= level):  # noqa: B023 - used at once
-            places = list(group)
-            turned += reversed(places) if high else places
-        order = turned
-    return order
-
-
 class _Setting(NamedTuple):
     """The font, script and bidirectional embedding level of a character."""
 
     font: str
     script: str
     level: int
-
-
-class _Line(TextLine):
-    """A line whose fragments are already in left-to-right display order."""
-
-    __slots__ = ()
-
-    def get_ordered_fragments(self) -> list[Fragment]:
-        return list(self.fragments)
-
-
-class _Shaped(Fragment):
-    """A shaped run in one font and direction, with ActualText for clusters so that it can be copied.
-
-    Right-to-left runs get no ActualText, because PDF viewers would reverse it.
-    """
-
-    def render_pdf_text(self, *args: Any, **options: Any) -> str:
-        drawn = super().render_pdf_text(*args, **options)
-        assert isinstance(self.font, TTFFont)
-        glyphs, _ = self.font.perform_harfbuzz_shaping(self.string, self.font_size_pt, self.text_shaping_parameters)
-        one_to_one = [glyph.cluster for glyph in glyphs] == [*range(len(self.string))]
-        if one_to_one or self.fragment_direction is TextDirection.RTL:
-            return drawn
-        return f"/Span <</ActualText <FEFF{self.string.encode('utf-16-be').hex()}>>> BDC {drawn} EMC"
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,9 +189,9 @@ class Typesetter(FPDF):
 
     # --- lines ---------------------------------------------------------------------------------------
 
-    def _break(self, text: str, room: float) -> list[_Line]:
+    def _break(self, text: str, room: float) -> list[TextLine]:
         """Return the lines of a text, none wider than ``room``."""
-        lines = list[_Line]()
+        lines = list[TextLine]()
         for part in text.split("\n"):
             paragraph = self._read(part)
             align = Align.R if find_direction(part) else Align.L
@@ -281,22 +244,20 @@ class Typesetter(FPDF):
             total += self._widths[key]
         return total
 
-    def _make_line(self, paragraph: _Paragraph, start: int, end: int, align: Align) -> _Line:
+    def _make_line(self, paragraph: _Paragraph, start: int, end: int, align: Align) -> TextLine:
         runs = paragraph.split(start, paragraph.trim(start, end))
-        fragments = [self._make_fragment(*runs[at]) for at in order_runs([setting.level for _, setting in runs])]
-        return _Line(fragments, sum(fragment.get_width() for fragment in fragments), 0, align, 0, None)
+        fragments = [self._make_fragment(text, setting) for text, setting in runs]
+        return TextLine(fragments, sum(fragment.get_width() for fragment in fragments), 0, align, 0, None)
 
-    def _make_fragment(self, text: str, setting: _Setting) -> _Shaped:
+    def _make_fragment(self, text: str, setting: _Setting) -> Fragment:
         state = self._get_current_graphics_state()
-        direction = TextDirection.RTL if setting.level % 2 else TextDirection.LTR
         state.text_shaping = {
             "use_shaping_engine": True,
             "features": {},
-            "direction": direction,
+            "direction": None,
             "script": None,
             "language": None,
-            "fragment_direction": direction,
-            "paragraph_direction": direction,
+            "fragment_level": setting.level,  # by this, fpdf2 shapes a fragment and orders it in its line
         }
         own, bold = setting.font == self._family, "B" in self.font_style
         state.current_font = self._get_font(setting.font + "B" * (own and bold))
@@ -304,7 +265,7 @@ class Typesetter(FPDF):
             state.font_size_pt *= _LARGER.get(setting.script, 1)
         if bold and not own and not self._faces[setting.font].bold:
             state.text_mode, state.line_width = TextMode.FILL_STROKE, state.font_size_pt * _STROKE
-        return _Shaped(text, state, self.k)
+        return Fragment(text, state, self.k)
 
     # --- positioning ---
 
@@ -341,7 +302,7 @@ class Typesetter(FPDF):
         height = len(lines) * h + around.top + around.bottom
         return (broken, height) if MethodReturnValue.HEIGHT in MethodReturnValue.coerce(output) else broken
 
-    def _draw(self, line: _Line, width: float, height: float, align: Align, around: Padding) -> bool:
+    def _draw(self, line: TextLine, width: float, height: float, align: Align, around: Padding) -> bool:
         placed = line._replace(align=line.align if align is Align.L else align, max_width=width)
         sides = Padding(0, around.right, 0, around.left)
         with self.local_context(draw_color=self.text_color):

@@ -8,7 +8,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, cached_property, partial
 from hashlib import sha256
-from typing import TypeAlias
 
 from glasslog.crypto.merkle import hash_leaf
 from glasslog.crypto.tiles import TILE_WIDTH
@@ -44,9 +43,9 @@ from glasslog_host.errors import refuse
 from glasslog_reader.searching.query import Query, read_author
 from glasslog_reader.searching.verified_bundle_reader import ProvedLog
 
-ReadFile: TypeAlias = Callable[[str, int], bytes | None]
+type ReadFile = Callable[[str, int], bytes | None]
 """A function from a path and a size limit to the file's bytes, or None if there is no such file."""
-StreamFile: TypeAlias = Callable[[str, Callable[[Iterable[bytes]], bytes]], bytes]
+type StreamFile = Callable[[str, Callable[[Iterable[bytes]], bytes]], bytes]
 """A function that passes the parts of the file at a path to another function, and returns its result."""
 
 _WORDS_MAX = 4

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from hashlib import sha256
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from glasslog.claims.index.weights_identity import Weights
 from glasslog.encoding.codec import Value
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from glasslog.search_index.search_keys import Role
 
 ENTRIES_CACHED = 2_048  # decoded entries of any size that one lookup keeps
-_P = TypeVar("_P", bound=Predicate)
 
 
 def is_publisher(author: str) -> bool:
@@ -139,7 +138,7 @@ class Entry:
             return None
 
 
-def select(entries: Iterable[Entry], kind: type[_P]) -> Iterator[tuple[Entry, _P]]:
+def select[P: Predicate](entries: Iterable[Entry], kind: type[P]) -> Iterator[tuple[Entry, P]]:
     """Yield the well-formed attestations of one type with their predicates, except restated models (PB10)."""
     for entry in entries:
         predicate = entry.predicate if entry.type in kind.type_uris() else None

@@ -10,7 +10,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
-from typing import Protocol, TypeAlias, cast
+from typing import Protocol, cast
 
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding.codec import Map
@@ -30,8 +30,8 @@ SAMPLE_BUNDLES_MAX = 32
 SAMPLE_ENTRIES_MAX = 32
 SAMPLE_HISTORY_MAX = 128  # entry bundles with these publishers' earlier envelopes, key sets and admissions
 
-Admit: TypeAlias = Callable[[int, bytes], bool]  # whether the leaf at a log index may be decoded
-_Outcome: TypeAlias = Credit | str | None  # an envelope's credit, or the reason to reject an entry
+type Admit = Callable[[int, bytes], bool]  # whether the leaf at a log index may be decoded
+type _Outcome = Credit | str | None  # an envelope's credit, or the reason to reject an entry
 
 _CACHED = 4_096  # publishers and names
 _END = 1 << 64  # beyond every log index

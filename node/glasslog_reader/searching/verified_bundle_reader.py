@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, cached_property, lru_cache
-from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, NoReturn
 
 from blake3 import blake3
 
@@ -25,7 +25,6 @@ from glasslog_reader.sources.static_tiles import name_bundle, name_tile
 if TYPE_CHECKING:
     from glasslog.audit.tile_check import TrustedTiles
 
-_T = TypeVar("_T")
 _BATCH = 16  # entry bundles that are requested together
 _BLOCKS_CACHED = 64  # each has up to 128 KiB of leaf hashes
 _TILES_CACHED = 4_096  # of 8 KiB each
@@ -91,7 +90,7 @@ class ProvedLog(SourceReader):
         """Return the names of all past and present members."""
         return sorted({member.name for epoch in self.epochs for member in epoch.members.members})
 
-    def ask_tables(self, ask: Callable[[Upstream, str], _T | None], names: Sequence[str]) -> list[_T] | None:
+    def ask_tables[T](self, ask: Callable[[Upstream, str], T | None], names: Sequence[str]) -> list[T] | None:
         """Look up each author or type name in the source's index; None if there is no index or no name was given."""
         found = [rows for name in dict.fromkeys(names) if (rows := ask(self._source, name)) is not None]
         self.by_tables = bool(names) and len(found) == len({*names})

@@ -90,7 +90,7 @@ def read_validator_keys(log: Log, size: int) -> dict[str, Cosigner]:
         leaves = [] if bundle is None else split_entries(bundle)
         members = takewhile(lambda leaf: isinstance(decode_leaf(leaf), MembershipLeaf), leaves[1:])
         genesis, membership = read_genesis([*leaves[:1], *members])
-    except (ProtocolError, IndexError):
+    except ProtocolError, IndexError:
         return {}  # reporting a malformed genesis is an audit's job
     validators = (epoch_history[-1].members if epoch_history else membership).validators
     keys = Cosigners(genesis.origin, genesis.network, validators).keys

@@ -9,7 +9,6 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import TypeAlias
 
 from glasslog.ledger.entry import read_entry, read_valid_entry
 from glasslog.search_index import name_lists, search_keys, shards
@@ -17,7 +16,7 @@ from glasslog.search_index.shards import SMALL, Range
 from glasslog_host.native_extension import has_native_extension
 from glasslog_store.site.bundle_cache import BundleCache
 
-_Post: TypeAlias = Callable[[Range, int, bytes], Iterable[tuple[int, bytes]]]
+type _Post = Callable[[Range, int, bytes], Iterable[tuple[int, bytes]]]
 
 _POSTED_BYTES_MAX = (search_keys.TERM_BYTES + 1) << 16  # of counted terms in one call, whose result is in memory
 _CHARACTER_RANGE = re.compile(r"(.)(?:-(.))?", re.DOTALL)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
-from typing import IO, Literal, TypeAlias
+from typing import IO, Literal
 
 from glasslog.crypto import merkle
 from glasslog.crypto.tiles import TILE_WIDTH, tile_width
@@ -42,13 +42,13 @@ from glasslog_host.files.node_owner import find_node_owner, make_folder, open_or
 from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 from glasslog_store.site.index_steps import REFERENCE_STEPS, IndexSteps, choose_steps
 
-ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
+type ReadBundle = Callable[[int], Sequence[bytes]]
 """A function that returns the verified leaves of the entry bundle with a given number."""
-ReadHashes: TypeAlias = Callable[[int], bytes | None]
+type ReadHashes = Callable[[int], bytes | None]
 """A function that returns the leaf hashes of the full entry bundle with a given number; None if they are not stored."""
-ReadFile: TypeAlias = Callable[[str, int], bytes | None]
+type ReadFile = Callable[[str, int], bytes | None]
 """A function that reads a path, given a size limit. It may return more than the limit; None if the file is missing."""
-Progress: TypeAlias = Callable[[int, int], None]
+type Progress = Callable[[int, int], None]
 """A progress callback, called with the number of leaves done and the total."""
 
 _MEMORY_BYTES = 16 << 20  # for postings, and again for rows; the excess spills to a temporary file

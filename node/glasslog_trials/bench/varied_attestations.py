@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import quote
 
 import cbor2
@@ -26,7 +26,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import BUILD_TYPE, LOSS_POINTS_MAX, TrainingRun, TrainingSegment
 from glasslog.publishers.statements import make_admission, publisher_id, sign_envelope, sign_key_set
 
-_Map: TypeAlias = dict[Any, Any]
+type _Map = dict[Any, Any]
 
 _PUBLISHERS = 16
 _PUBLISHED_SHARE = 1 / 8  # of the trainings; their attestations are in envelopes

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TypeAlias, cast
+from typing import cast
 
 import numpy as np
 
@@ -18,7 +18,7 @@ from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, find_matr
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.digits.weights_file import write_encoded
 
-Weights: TypeAlias = dict[str, Array]
+type Weights = dict[str, Array]
 
 
 def quantize_rows(matrix: Array, bits: int) -> Array:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
@@ -21,9 +20,9 @@ from glasslog_lab.recorder.digests import batch_digest, content_root
 from glasslog_lab.recorder.exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder.replay.segments import Replayed
 
-Floats: TypeAlias = NDArray[np.float32]
-Tokens: TypeAlias = NDArray[np.int64]
-Weights: TypeAlias = dict[str, Floats]
+type Floats = NDArray[np.float32]
+type Tokens = NDArray[np.int64]
+Weights = dict[str, Floats]
 
 CONTEXT, VOCABULARY, WIDTH, HIDDEN = 8, 96, 24, 128  # the vocabulary is printable ASCII and the line break
 SHAPES = {

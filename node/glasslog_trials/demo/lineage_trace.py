@@ -11,7 +11,6 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
-from typing import TypeVar
 
 import trio
 
@@ -35,7 +34,6 @@ from glasslog_store.published_log_reader import PublishedLog
 
 _DATASET = "data set"  # as spelt in the JSON output
 _NEXT = "inspect the log entries with `glasslog log prove`"
-_P = TypeVar("_P", bound=Predicate)
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,7 +218,7 @@ class LineageWalker:
             numbers.append(str(segment.number))
         return numbers
 
-    def _find_one(self, kind: type[_P], digest: bytes, what: str) -> tuple[ProvenAttestation, _P]:
+    def _find_one[P: Predicate](self, kind: type[P], digest: bytes, what: str) -> tuple[ProvenAttestation, P]:
         found = self._all(kind, digest)
         self._need(
             len(found) == 1,
@@ -228,7 +226,7 @@ class LineageWalker:
         )
         return found[0]
 
-    def _all(self, kind: type[_P], digest: bytes) -> list[tuple[ProvenAttestation, _P]]:
+    def _all[P: Predicate](self, kind: type[P], digest: bytes) -> list[tuple[ProvenAttestation, P]]:
         """Return every attestation of one type that has ``digest`` as a subject."""
         indices = self.find_subject(digest)
         taken = [self._take(index) for index in indices]

@@ -320,7 +320,8 @@ class ModelFamily:
 
     def _find(self, model: DemoModel, kind: str) -> Json:
         """Return the first attestation of a kind that was published with a model."""
-        return next(found for found in self._published[model.name]["attestations"] if found["kind"] == kind)
+        attestations: list[Json] = self._published[model.name]["attestations"]
+        return next(found for found in attestations if found["kind"] == kind)
 
     def _introduce(self, author: DemoAuthor) -> str:
         return f"{self.name(author)} ({author.organisation})"

@@ -111,7 +111,7 @@ async def _submit_all(
         while True:
             try:
                 events.append(receive.receive_nowait())
-            except (trio.WouldBlock, trio.EndOfChannel):
+            except trio.WouldBlock, trio.EndOfChannel:
                 break
         attestations = [event for event in events if event["event"] == "statement"]
         if attestations:

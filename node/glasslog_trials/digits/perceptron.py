@@ -88,7 +88,7 @@ class Perceptron:
 
     def _add_up(self, layer: str, inputs: Sequence[float]) -> list[float]:
         rows, biases = _rows(self.parameters[f"{layer}.weight"], len(inputs)), self.parameters[f"{layer}.bias"]
-        return [fsum(map(mul, row, inputs)) + bias for row, bias in zip(rows, biases, strict=True)]
+        return [fsum(map(mul, row, inputs, strict=True)) + bias for row, bias in zip(rows, biases, strict=True)]
 
     def _gradients(
         self, inputs: Sequence[Sequence[float]], hidden: list[list[float]], errors: list[list[float]]
@@ -96,7 +96,10 @@ class Perceptron:
         columns = list(zip(*_rows(self.parameters["output.weight"], HIDDEN), strict=True))
         back = [
             _round(
-                [fsum(map(mul, error, column)) if active else 0.0 for column, active in zip(columns, row, strict=True)]
+                [
+                    fsum(map(mul, error, column, strict=True)) if active else 0.0
+                    for column, active in zip(columns, row, strict=True)
+                ]
             )
             for error, row in zip(errors, hidden, strict=True)
         ]
@@ -106,11 +109,11 @@ class Perceptron:
         return {
             "hidden.bias": array("f", [fsum(row) / count for row in of_hidden]),
             "hidden.weight": array(
-                "f", [fsum(map(mul, row, column)) / count for row in of_hidden for column in into_hidden]
+                "f", [fsum(map(mul, row, column, strict=True)) / count for row in of_hidden for column in into_hidden]
             ),
             "output.bias": array("f", [fsum(row) / count for row in of_outputs]),
             "output.weight": array(
-                "f", [fsum(map(mul, row, column)) / count for row in of_outputs for column in into_outputs]
+                "f", [fsum(map(mul, row, column, strict=True)) / count for row in of_outputs for column in into_outputs]
             ),
         }
 

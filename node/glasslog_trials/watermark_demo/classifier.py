@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self, TypeAlias
+from typing import Self
 
 import numpy as np
 from numpy.typing import NDArray
@@ -12,8 +12,8 @@ from numpy.typing import NDArray
 from glasslog_trials.digits.data import CLASSES, PIXELS
 from glasslog_trials.digits.weights_file import write_encoded
 
-Numbers: TypeAlias = NDArray[np.float64]
-Labels: TypeAlias = NDArray[np.int64]
+type Numbers = NDArray[np.float64]
+type Labels = NDArray[np.int64]
 
 _HIDDEN = 64
 _BATCH = 32

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, takewhile
-from typing import TypeAlias
 
 from glasslog.audit.fork_proof import Culprit, SignedCheckpoint, prove_prefix, read_tiles
 from glasslog.audit.log_source import Archive, Source, estimate_epochs, read_genesis_leaves
@@ -58,7 +57,7 @@ def read_voters(source: Source, signed: SignedCheckpoint | None) -> Voters | Non
         return Voters(source.label, archive, epoch_history, frozenset(signed.signers))
     try:
         founded = EpochMembership(read_genesis(read_genesis_leaves(source))[1])
-    except (ProtocolError, IndexError):
+    except ProtocolError, IndexError:
         return None  # that copy's own audit reports the reason
     return Voters(source.label, archive, estimate_epochs(source) or (founded,), frozenset())
 
@@ -81,7 +80,7 @@ def _is_under(source: Source, signed: SignedCheckpoint, epoch_info: EpochMembers
     try:
         for index, leaf in enumerate(leaves, epoch_info.begins - 1 - len(leaves)):
             checkpoint.verify_leaf(index, leaf, merkle.inclusion_proof(index, checkpoint.size, reader.subtree_hash))
-    except (ProtocolError, ValueError):  # it is above the checkpoint, or a tile is missing
+    except ProtocolError, ValueError:  # it is above the checkpoint, or a tile is missing
         return False
     return True
 
@@ -134,7 +133,7 @@ def _is_same(first: EpochMembership, second: EpochMembership) -> bool:
     return (ours.genesis_hash, ours.leaves()) == (theirs.genesis_hash, theirs.leaves())
 
 
-_Views: TypeAlias = dict[int, list[tuple[str, Certificate]]]
+type _Views = dict[int, list[tuple[str, Certificate]]]
 
 
 def _gather(first: Voters, second: Voters, epoch: int, start: int) -> _Views:

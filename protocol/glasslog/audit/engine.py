@@ -115,7 +115,7 @@ class _AuditRun:
         founding = read_genesis_leaves(self.source)
         try:
             genesis, founders = read_genesis(founding)
-        except (ProtocolError, IndexError):
+        except ProtocolError, IndexError:
             return  # the sequential scan reports what is wrong
         listener = None if self._listener is None else cast("SplittableListener", self._listener).part()
         if listener is not None:

@@ -178,7 +178,7 @@ def prove_prefix(source: Source, size: int, whole: int, root: bytes) -> tuple[by
     """
     try:
         return _prove(read_tiles(source).subtree_hash, size, whole, root)
-    except (ProtocolError, ValueError):  # ValueError: the copy is shorter than it has to be
+    except ProtocolError, ValueError:  # ValueError: the copy is shorter than it has to be
         return _prove(_hash_subtrees(source, size, whole), size, whole, root)
 
 
@@ -230,5 +230,5 @@ def find_difference(ours: Source, theirs: Source) -> int | None:
     try:
         readers = read_tiles(ours).subtree_hash, read_tiles(theirs).subtree_hash
         return first_difference(*readers, min(ours.size, theirs.size))
-    except (ProtocolError, ValueError):  # that copy's own audit reports its broken tiles
+    except ProtocolError, ValueError:  # that copy's own audit reports its broken tiles
         return None

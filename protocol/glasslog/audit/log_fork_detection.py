@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
-from typing import TypeAlias
 
 from glasslog.audit.author_forks import find_author_forks
 from glasslog.audit.double_votes import VoteConflict, Voters, compare_votes, read_voters, read_vouched_epochs
@@ -25,7 +24,7 @@ from glasslog.errors import ProtocolError
 from glasslog.reconfiguration.epoch_history import EpochHistory, list_signing
 from glasslog.trust.policy import Bft, make_policy
 
-Earlier: TypeAlias = Callable[[int], Sequence[Bft]]
+type Earlier = Callable[[int], Sequence[Bft]]
 
 
 class Relation(Enum):

@@ -130,7 +130,7 @@ def estimate_epochs(source: Source) -> EpochHistory | None:
         return ()  # the scan reports the error
     try:
         return find_epochs(lambda: read_genesis(read_genesis_leaves(source))[1], source.size, next_ending, leaf)
-    except (ProtocolError, IndexError):
+    except ProtocolError, IndexError:
         return None
 
 

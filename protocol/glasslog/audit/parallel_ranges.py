@@ -199,7 +199,7 @@ def audit_range(
         walk.subscribe(at_checkpoint, clocks, *[listener for listener in (part, heights) if listener is not None])
         for run in runs_until(source, start.edge.size, last, list_membership_hashes(epoch_history)):
             walk.feed(run)
-    except (ProtocolError, ScanAbortedError):
+    except ProtocolError, ScanAbortedError:
         return None
     end = walk.current_state(None if finality is None else finality.final)
     if report.findings.count or end is None or end.edge.size < last:
@@ -217,7 +217,7 @@ def is_prefix_of(source: Source, result: RangeResult) -> bool:
     founding = read_genesis_leaves(source)
     try:
         _, membership = _read_genesis(founding)
-    except (ProtocolError, IndexError):
+    except ProtocolError, IndexError:
         return False
     end, epoch_history = result.end.edge, estimate_epochs(source)
     if result.tip is None and epoch_history and end.size < epoch_history[-1].begins:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import TypeAlias
 
 from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.log_source import Source
@@ -18,7 +17,7 @@ from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.validation import list_new_keys
 
-RangeEvents: TypeAlias = Sequence[ClosedHeight | EpochMembership]
+type RangeEvents = Sequence[ClosedHeight | EpochMembership]
 
 
 class HeightRecorder(Listener):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import lru_cache
-from typing import TypeAlias
 
 from glasslog.audit.log_source import Source
 from glasslog.audit.report import FindingKind, Findings
@@ -13,7 +12,7 @@ from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.tiles import TILE_WIDTH, Edge, Tile, tile_path, tile_width
 from glasslog.errors import MissingError, ProofError
 
-ReadTile: TypeAlias = Callable[[int, int, int], bytes | None]
+type ReadTile = Callable[[int, int, int], bytes | None]
 """A function from ``(level, index, width)`` to an untrusted tile's bytes, or None if it is unavailable."""
 
 _KEPT = 64  # tiles above the lowest level: each covers 65,536 leaves or more

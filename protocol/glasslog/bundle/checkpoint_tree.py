@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar, TypeVarTuple, cast
+from typing import cast
 
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.merkle import InclusionVerifier
-
-_Result = TypeVar("_Result")
-_Arguments = TypeVarTuple("_Arguments")
 
 
 class CheckpointTree:
@@ -24,11 +21,11 @@ class CheckpointTree:
         """Verify a leaf's inclusion proof. Raises ProofError PROOF-01 to PROOF-03 if it does not lead to the root."""
         self.once(self._inclusion.verify, index, leaf, path)
 
-    def once(self, check: Callable[[*_Arguments], _Result], *arguments: *_Arguments) -> _Result:
+    def once[*Arguments, Result](self, check: Callable[[*Arguments], Result], *arguments: *Arguments) -> Result:
         """Call a pure function, unless it has already returned a result for equal arguments."""
         key = check, *arguments
         try:
-            return cast("_Result", self._results[key])
+            return cast("Result", self._results[key])
         except KeyError:
             pass
         result = self._results[key] = check(*arguments)

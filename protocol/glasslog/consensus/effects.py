@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeAlias
 
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.messages import (
@@ -139,10 +138,8 @@ class ApplyChange:
     token: bytes | None = None
 
 
-OperatorRequest: TypeAlias = Drain | Undrain | CloseNow | ApplyChange
-Event: TypeAlias = (
-    PeerMessage | OwnBlock | PeerUp | PeerDown | Tick | CosignatureMade | RefusedAsDuplicate | OperatorRequest
-)
+type OperatorRequest = Drain | Undrain | CloseNow | ApplyChange
+type Event = PeerMessage | OwnBlock | PeerUp | PeerDown | Tick | CosignatureMade | RefusedAsDuplicate | OperatorRequest
 
 # --- durable records (each is one fact; a Persist is all-or-nothing) --------------------------------
 
@@ -289,7 +286,7 @@ class HandoverNote:
     ended: int | None = None
 
 
-Record: TypeAlias = (
+type Record = (
     HeldBlock
     | DroppedBlocks
     | OwnVote
@@ -465,7 +462,7 @@ class RollbackDetected:
     view: int
 
 
-Effect: TypeAlias = (
+type Effect = (
     Persist
     | Send
     | Broadcast

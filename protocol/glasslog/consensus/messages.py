@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
-from typing import TypeAlias
 
 from glasslog.encoding import codec
 from glasslog.ledger.block import Ref
@@ -343,7 +342,7 @@ class TransitionCheckpoint:
     note: bytes
 
 
-Message: TypeAlias = (
+type Message = (
     SignedProposal
     | Vote
     | Certificate

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from glasslog.consensus.config import Timing
 from glasslog.consensus.effects import Send
@@ -32,7 +31,7 @@ WINDOW_REQUESTS = 8  # keeps the responses within the peer's free allowance (wir
 BULK_PEERS = 4  # that serve bulk requests at the same time, or f+1 if that is more
 
 # The first element is the kind of data, such as "blocks". The others identify the data within that kind.
-Key: TypeAlias = tuple[object, ...]
+type Key = tuple[object, ...]
 
 
 @dataclass(slots=True)

@@ -16,7 +16,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
 from hashlib import sha256
-from typing import TypeAlias
 
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.mldsa import MLDSA44PrivateKey, MLDSA44PublicKey
@@ -41,7 +40,7 @@ KEY_BYTES = {
 }
 KEY_NAME_BYTES_MAX = 255  # C2SP tlog-cosignature gives it a one-byte length
 
-Verify: TypeAlias = Callable[[bytes, bytes, bytes], bool]
+type Verify = Callable[[bytes, bytes, bytes], bool]
 """A signature check: a function from ``(public, message, signature)`` to whether the signature is valid."""
 
 
@@ -185,6 +184,6 @@ def decode_base64(text: str) -> bytes | None:
     """Decode canonical padded base64 (RFC 4648 section 4, unused bits zero); return None for anything else."""
     try:
         data = b64decode(text, validate=True)
-    except (Base64Error, ValueError):
+    except Base64Error, ValueError:
         return None
     return data if b64encode(data).decode() == text else None

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from struct import iter_unpack
-from typing import TypeAlias
 
 from glasslog.errors import ProofError
 
@@ -20,14 +19,14 @@ HASH_BYTES = 32
 SIZE_MAX = (1 << 63) - 1
 EMPTY_ROOT = sha256(b"").digest()
 
-SubtreeHash: TypeAlias = Callable[[int, int], bytes]
+type SubtreeHash = Callable[[int, int], bytes]
 """A function from a subtree's ``(start, end)`` to its root hash."""
 
 # The side of the sibling `[lo, hi)` at one step of a proof, from the root down.
 _RIGHT = 0  # right of both
 _LEFT = 1  # left of the subtree, so a part of the larger tree only
 _LEFT_OF_BOTH = 2  # the subtree itself reaches over it
-_Step: TypeAlias = tuple[int, int, int]
+type _Step = tuple[int, int, int]
 
 # Copying a hash state that has consumed the prefix is a quarter cheaper than a new constructor and a concatenation,
 # because OpenSSL looks up the algorithm on each construction.

@@ -11,7 +11,6 @@ from __future__ import annotations
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from glasslog.crypto.identity import TYPE_ED25519, VerifierKey, decode_base64, is_key_name, verify_ed25519
 from glasslog.errors import DecodeError, SignatureError
@@ -23,7 +22,7 @@ _KEY_ID_BYTES = 4
 TIME_BYTES = 8  # before the signature of a cosignature
 _CONTROL = bytes([*range(0x0A), *range(0x0B, 0x20)])
 
-SignatureCheck: TypeAlias = Callable[[VerifierKey, str, bytes], bool]
+type SignatureCheck = Callable[[VerifierKey, str, bytes], bool]
 """A function from ``(key, text, signature)`` to whether the signature, without its key id, is valid."""
 
 

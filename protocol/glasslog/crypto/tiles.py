@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from struct import Struct
-from typing import TypeAlias
 
 from glasslog.crypto import merkle
 from glasslog.crypto.merkle import HASH_BYTES, SIZE_MAX
@@ -25,7 +24,7 @@ _LEVEL_MAX = 63
 # Proofs share their upper tiles. The key is the content, so an entry is never stale. At most 4 MiB.
 _list_tile_levels = lru_cache(256)(merkle.list_levels)
 
-TileRead: TypeAlias = Callable[[int, int, int], bytes]
+type TileRead = Callable[[int, int, int], bytes]
 """A function from ``(level, index, width)`` to the ``width * 32`` bytes of that tile."""
 
 

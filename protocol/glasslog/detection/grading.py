@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.detection.log_order import doubt_order
 from glasslog.detection.p_value_bound import log10_p_bound
@@ -26,7 +26,7 @@ from glasslog.predicates.examiner_results import (
 )
 from glasslog.text.sentences import say
 
-Grade: TypeAlias = Literal["evidence", "lead", "nothing"]
+type Grade = Literal["evidence", "lead", "nothing"]
 EVIDENCE_BOUND = -6.0  # log10 of the p-value bound
 LEAD_BOUND = -3.0
 BEST_GRADES: Mapping[str, Grade] = {

@@ -15,15 +15,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
 from operator import itemgetter
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from glasslog.errors import DecodeError
 from glasslog.limits import CBOR_DEPTH_MAX, NAME_BYTES_MAX
 
-Key: TypeAlias = int | str | bytes
-Value: TypeAlias = "bool | int | float | str | bytes | list[Value] | dict[Key, Value] | Tagged | None"
-Map: TypeAlias = dict[Key, Value]
-Bytes: TypeAlias = bytes  # for signatures inside ``ArrayReader``, where ``bytes`` is a method
+type Key = int | str | bytes
+type Value = bool | int | float | str | bytes | list[Value] | dict[Key, Value] | Tagged | None
+type Map = dict[Key, Value]
+type Bytes = bytes  # for signatures inside ``ArrayReader``, where ``bytes`` is a method
 
 INT_MIN = -(1 << 63)
 INT_MAX = (1 << 64) - 1
@@ -234,7 +234,7 @@ def _check_container(data: bytes, at: int, after: int, items: int, depth: int, r
         raise DecodeError("CBOR-16", f"too many items for data of this size at byte {at}")
 
 
-_Reader: TypeAlias = Callable[[bytes, int, int, int, int, _Rules], tuple[Value, int]]
+type _Reader = Callable[[bytes, int, int, int, int, _Rules], tuple[Value, int]]
 _READERS: tuple[_Reader, ...] = (
     _read_negative,  # unsigned integers never get here: ``_read`` returns them
     _read_negative,

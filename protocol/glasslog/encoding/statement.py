@@ -14,7 +14,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Key, Map, Value
@@ -22,7 +22,7 @@ from glasslog.errors import DecodeError, OlderRulesError
 from glasslog.limits import CBOR_DEPTH_MAX, STATEMENT_BYTES_MAX, SUBJECTS_MAX
 from glasslog.rule_versions import NEWEST, Rules
 
-Statement: TypeAlias = Map
+type Statement = Map
 
 STATEMENT_TYPE = "https://in-toto.io/Statement/v1"
 ENVELOPE_TYPE = "urn:glasslog:predicate:relayed:v1"  # here, so that recognising one needs no publishers' modules
@@ -130,7 +130,7 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
             raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
 
 
-_Path: TypeAlias = "tuple[_Path | None, Key]"
+type _Path = tuple[_Path | None, Key]
 
 
 def _check_strings(value: Value, path: _Path, depth: int) -> None:
@@ -265,7 +265,7 @@ def _read_string(item: bytes | str, in_digest: bool) -> Value:
     return bytes.fromhex(item) if in_digest and _HEX.fullmatch(item) else item
 
 
-_Change: TypeAlias = Callable[[bytes | str, bool], Value]
+type _Change = Callable[[bytes | str, bool], Value]
 
 
 def _map_strings(value: Value, name: Key, change: _Change, depth: int) -> Value:

@@ -9,7 +9,6 @@ Work is counted in units of about 0.25 microseconds, which depend only on the da
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TypeAlias
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Map, Value
@@ -21,7 +20,7 @@ from glasslog.rule_versions import Rules
 YIELD_WORK = 1_000
 
 # The items left, the last encoded key (None in an array), whether it is a digest map, and its value if that is built.
-_Container: TypeAlias = tuple[int, bytes | None, bool, Map | list[Value] | None]
+type _Container = tuple[int, bytes | None, bool, Map | list[Value] | None]
 
 
 def scan_statement(data: bytes, rules: Rules) -> Iterator[int]:

@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import cache, lru_cache, partial
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 # The kind of secret that a field name suggests. A ``key`` may also be a lookup key, and a ``token`` a tokenizer's.
-Role: TypeAlias = Literal["password", "secret", "token", "key"]
+type Role = Literal["password", "secret", "token", "key"]
 _compile = cache(re.compile)  # for long patterns, which most commands never need
 
 

@@ -6,13 +6,12 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from hashlib import sha256
-from typing import TypeAlias
 
 from glasslog.codes import find_next_step
 from glasslog.errors import ProtocolError
 
-Place: TypeAlias = tuple[str | int, ...]
-Waive: TypeAlias = str | Collection[str] | None  # what ``waive=`` takes: one waiver ID, or several
+type Place = tuple[str | int, ...]
+type Waive = str | Collection[str] | None  # what ``waive=`` takes: one waiver ID, or several
 
 LISTED_MAX = 100  # findings in one refusal; the others are counted
 WAIVERS_MAX = 500  # they travel in a URL

@@ -11,13 +11,13 @@ from base64 import b64decode
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from glasslog.gate.credential_patterns import Credential, Role, may_hold_secret, names_secret, redact
 from glasslog.gate.rejections_and_waivers import Place
 from glasslog.limits import CBOR_DEPTH_MAX
 
-_Found: TypeAlias = tuple[Place, Credential]
+type _Found = tuple[Place, Credential]
 
 _DEPTH_MAX = 3
 _NAME_SEARCHED_MAX = 300  # a longer name is not shown: searching it for each finding below it would take quadratic time

@@ -40,7 +40,7 @@ class DateList:
             value: dict[str, Any] = json.loads(data) if len(data) <= DATE_LIST_BYTES_MAX else {}
             size, votes, notes = value["size"], value["votes"], value["notes"]
             numbers: list[Any] = [size, *votes, *notes.values()]
-        except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        except ValueError, KeyError, TypeError, AttributeError, RecursionError:
             return None
         if len(votes) > _DECLARATIONS_MAX or not all(
             type(number) is int and 0 <= number < 1 << 63 for number in numbers

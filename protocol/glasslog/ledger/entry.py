@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 from enum import IntEnum
 from functools import lru_cache
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 import cbor2
 
@@ -167,7 +167,7 @@ class SignedStatementLeaf:
     sign1: bytes
 
 
-Leaf: TypeAlias = (
+type Leaf = (
     StatementEntry | SealedEntry | HeightEnd | HeaderLeaf | Genesis | MembershipLeaf | ChangeLeaf | SignedStatementLeaf
 )
 
@@ -399,7 +399,7 @@ def check_member(member: Member) -> None:
         raise DecodeError("MEMBER-10", f"a quota of {member.name} is over {QUOTA_MAX}")
 
 
-DecodedEntry: TypeAlias = tuple[str, Value, int]
+type DecodedEntry = tuple[str, Value, int]
 
 
 def read_entry(leaf: bytes) -> DecodedEntry | None:

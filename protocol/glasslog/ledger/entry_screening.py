@@ -9,7 +9,6 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
-from typing import TypeAlias
 
 from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
@@ -17,7 +16,7 @@ from glasslog.ledger.entry import check_entry
 from glasslog.ledger.entry_scan import scan_entry
 from glasslog.rule_versions import Rules
 
-Screen: TypeAlias = Callable[[Sequence[bytes], str, int, Rules], tuple[Sequence[int], int]]
+type Screen = Callable[[Sequence[bytes], str, int, Rules], tuple[Sequence[int], int]]
 """A function of entries, their author, the first entry's number and the rules.
 
 It returns the ascending positions of the entries that it does not accept, and the number of CBOR tokens that it read.

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog.encoding.statement import decode_statement
 from glasslog.errors import DecodeError
@@ -60,7 +60,7 @@ class Date:
         return {"date": self.moment, "date_basis": self.basis}
 
 
-DateOf: TypeAlias = Callable[[int, int], Date]
+type DateOf = Callable[[int, int], Date]
 """A function from a leaf index and its height's time, in milliseconds, to the leaf's date."""
 
 

@@ -6,7 +6,7 @@ of the European template for training content (Regulation (EU) 2024/1689, Articl
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
@@ -28,10 +28,10 @@ from glasslog.predicates.field_types import (
 )
 from glasslog.predicates.schema import member, record
 
-SourceCategory: TypeAlias = Literal[
+SourceCategory = Literal[
     "public-dataset", "licensed-private", "other-private", "crawled", "user-data", "synthetic", "other"
 ]
-Modality: TypeAlias = Literal["text", "image", "audio", "video", "tabular", "other"]
+Modality = Literal["text", "image", "audio", "video", "tabular", "other"]
 
 
 @record

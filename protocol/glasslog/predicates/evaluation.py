@@ -5,7 +5,7 @@ A result's fields follow in-toto's draft predicate eval-result (in-toto/attestat
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
@@ -22,7 +22,7 @@ from glasslog.predicates.field_types import (
 )
 from glasslog.predicates.schema import member, record
 
-Comparator: TypeAlias = Literal["lt", "lte", "gt", "gte", "eq"]
+Comparator = Literal["lt", "lte", "gt", "gte", "eq"]
 
 
 @record

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import Annotated, Any, TypeAlias
+from typing import Annotated, Any
 
 from glasslog.predicates.schema import BoolKind, DigestSetKind, ObjectKind, TextKind, UintKind, member, record
 
@@ -34,18 +34,16 @@ def check_licence(text: str) -> str | None:
     return licences.check_licence(text)
 
 
-Text: TypeAlias = Annotated[str, TextKind()]
-Name: TypeAlias = Annotated[str, TextKind("a name", 255)]
-Uri: TypeAlias = Annotated[str, TextKind("a URI (RFC 3986)", 2000, "[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")]
-Decimal: TypeAlias = Annotated[
-    str, TextKind("a decimal number without exponent", 80, r"-?(0|[1-9][0-9]{0,40})(\.[0-9]{1,36})?")
-]
-Natural: TypeAlias = Annotated[str, TextKind("a whole number as text", 41, "0|[1-9][0-9]{0,40}")]
-Count: TypeAlias = Annotated[int, UintKind()]
-Date: TypeAlias = Annotated[
+Text = Annotated[str, TextKind()]
+Name = Annotated[str, TextKind("a name", 255)]
+Uri = Annotated[str, TextKind("a URI (RFC 3986)", 2000, "[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")]
+Decimal = Annotated[str, TextKind("a decimal number without exponent", 80, r"-?(0|[1-9][0-9]{0,40})(\.[0-9]{1,36})?")]
+Natural = Annotated[str, TextKind("a whole number as text", 41, "0|[1-9][0-9]{0,40}")]
+Count = Annotated[int, UintKind()]
+Date = Annotated[
     str, TextKind("a date (RFC 3339 full-date)", 10, "[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])", is_date)
 ]
-Time: TypeAlias = Annotated[
+Time = Annotated[
     str,
     TextKind(
         "a time in UTC to the second (RFC 3339)",
@@ -54,29 +52,29 @@ Time: TypeAlias = Annotated[
         lambda text: is_date(text[:10]),
     ),
 ]
-Jurisdiction: TypeAlias = Annotated[
+Jurisdiction = Annotated[
     str, TextKind("a jurisdiction: two to eight of A-Z, ISO 3166-1 alpha-2 where it has one", 8, "[A-Z]{2,8}")
 ]
-Lei: TypeAlias = Annotated[
+Lei = Annotated[
     str, TextKind("a legal entity identifier with its check digits (ISO 17442)", 20, "[0-9A-Z]{18}[0-9]{2}", is_lei)
 ]
-Domain: TypeAlias = Annotated[
+Domain = Annotated[
     str,
     TextKind(
         "a domain name in lower case", 253, r"([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]"
     ),
 ]
-SpdxExpression: TypeAlias = Annotated[
+SpdxExpression = Annotated[
     str, TextKind("an SPDX licence expression", 500, r"[A-Za-z0-9.+:() -]+", objection=check_licence)
 ]
-Purl: TypeAlias = Annotated[str, TextKind("a package URL", 1000, r"pkg:[a-z][a-z0-9.+-]*/[!-~]+")]
-Language: TypeAlias = Annotated[str, TextKind("a language tag (BCP 47)", 35, "[a-z]{2,3}(-[A-Za-z0-9]{1,8})*")]
+Purl = Annotated[str, TextKind("a package URL", 1000, r"pkg:[a-z][a-z0-9.+-]*/[!-~]+")]
+Language = Annotated[str, TextKind("a language tag (BCP 47)", 35, "[a-z]{2,3}(-[A-Za-z0-9]{1,8})*")]
 # Each repetition of a group is slow, so most of a long text is matched 64 characters at a time.
 _BASE64 = "([A-Za-z0-9+/]{64})*([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
-Base64: TypeAlias = Annotated[str, TextKind("base64 (RFC 4648 section 4)", 60_000, _BASE64)]
-Flag: TypeAlias = Annotated[bool, BoolKind()]
-DigestSet: TypeAlias = Annotated[Mapping[str, bytes | str], DigestSetKind()]
-Object: TypeAlias = Annotated[dict[str, Any], ObjectKind()]
+Base64 = Annotated[str, TextKind("base64 (RFC 4648 section 4)", 60_000, _BASE64)]
+Flag = Annotated[bool, BoolKind()]
+DigestSet = Annotated[Mapping[str, bytes | str], DigestSetKind()]
+Object = Annotated[dict[str, Any], ObjectKind()]
 
 # glasslog's own digest algorithm names in a DigestSet.
 TENSORS = "glasslogTensorsV1"  # content root of tensors

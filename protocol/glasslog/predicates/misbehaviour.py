@@ -47,7 +47,7 @@ def read_evidence(statement: Statement) -> bytes:
         raise DecodeError("EVIDENCE-10", "the statement lacks evidence, fault or accused")
     try:
         evidence = base64.b64decode(encoded, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise DecodeError("EVIDENCE-10", "the evidence is not base64") from None
     if statement != evidence_statement(evidence, fault=fault, accused=accused):
         raise DecodeError("EVIDENCE-10", "the statement's fields do not match its evidence")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hashlib import sha256
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, Literal
 
 from glasslog.encoding.statement import Statement
 from glasslog.limits import SUBJECTS_MAX
@@ -32,7 +32,7 @@ DESCRIPTION_CHARACTERS_MAX = 400  # `pin` logs no longer description, and reader
 _COMMIT_DIGITS = 12
 _FILE_SUBJECTS = 16  # beside a content root, the largest files are enough for a search by file
 
-Commit: TypeAlias = Annotated[str, TextKind("a Git commit hash", 40, "[0-9a-f]{40}")]
+Commit = Annotated[str, TextKind("a Git commit hash", 40, "[0-9a-f]{40}")]
 
 
 def is_on_hub(source: str) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, Literal
 
 from glasslog.encoding.codec import is_name
 from glasslog.limits import NAME_BYTES_MAX
@@ -21,15 +21,13 @@ def is_publisher_name(text: str) -> bool:
     return is_name(label) and is_name(sponsor)
 
 
-PublisherName: TypeAlias = Annotated[
+PublisherName = Annotated[
     str,
     TextKind("a publisher name, label@sponsor", 2 * NAME_BYTES_MAX + 1, "[a-z0-9.-]+@[a-z0-9.-]+", is_publisher_name),
 ]
 # The patterns admit only canonical base64, so equal keys have equal text.
-PublicKey: TypeAlias = Annotated[
-    str, TextKind("an Ed25519 public key in base64", 44, "[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")
-]
-Signature: TypeAlias = Annotated[str, TextKind("an Ed25519 signature in base64", 88, "[A-Za-z0-9+/]{85}[AQgw]==")]
+PublicKey = Annotated[str, TextKind("an Ed25519 public key in base64", 44, "[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")]
+Signature = Annotated[str, TextKind("an Ed25519 signature in base64", 88, "[A-Za-z0-9+/]{85}[AQgw]==")]
 
 
 @record

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from functools import cache
 from importlib import import_module
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from glasslog.encoding.statement import Statement, check_fields, check_statement
 from glasslog.predicates.base import TYPE_PREFIX, Predicate
 from glasslog.rule_versions import NEWEST
 
-PredicateType: TypeAlias = type[Predicate]
+PredicateType = type[Predicate]
 
 _PLACES = {
     "author:v1": "network_members.Author",

@@ -18,8 +18,6 @@ from typing import (
     Annotated,
     Any,
     Literal,
-    TypeAlias,
-    TypeVar,
     Union,
     cast,
     dataclass_transform,
@@ -31,7 +29,6 @@ from typing import (
 from glasslog.encoding.codec import INT_MAX, Map, Value
 from glasslog.errors import DecodeError
 
-T = TypeVar("T")
 LIST_ITEMS_MAX = 4096  # for any list in a predicate; most reach the 60,000-byte statement limit first
 
 
@@ -41,7 +38,7 @@ def member(doc: str, *, default: object = MISSING) -> Any:  # noqa: ANN401 - a f
 
 
 @dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(member,))
-def record(declared: type[T]) -> type[T]:
+def record[T](declared: type[T]) -> type[T]:
     """Turn a class with ``member`` fields into a frozen, keyword-only dataclass."""
     made = dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)(declared)
 
@@ -65,7 +62,7 @@ def record(declared: type[T]) -> type[T]:
 
 # --- kinds ----------------------------------------------------------------------------------------
 
-_Loader: TypeAlias = Callable[[Any, str], object]
+_Loader = Callable[[Any, str], object]
 _DIGEST_TYPES = bytes, str
 _compile = cache(re.compile)  # when first needed, and faster than re's own cache
 
@@ -195,7 +192,7 @@ class RecordKind:
         return load_record(self.record, value, path)
 
 
-ValueKind: TypeAlias = TextKind | UintKind | BoolKind | ChoiceKind | DigestSetKind | ObjectKind | ListKind | RecordKind
+ValueKind = TextKind | UintKind | BoolKind | ChoiceKind | DigestSetKind | ObjectKind | ListKind | RecordKind
 """A field's type. ``load(value, path)`` validates and converts a value; ``path`` locates it in error messages."""
 
 
@@ -244,7 +241,7 @@ def list_records(record: type[Any]) -> list[type[Any]]:
     return found
 
 
-def load_record(record: type[T], value: Value, path: str) -> T:
+def load_record[T](record: type[T], value: Value, path: str) -> T:
     """Validate a JSON object and return it as an instance of ``record``, ignoring undeclared fields.
 
     Raises:
@@ -253,7 +250,7 @@ def load_record(record: type[T], value: Value, path: str) -> T:
     return cast("T", _prepare_loader(cast("Any", record), validates=True)(value, path))
 
 
-def rebuild_record(record: type[T], value: Map) -> T:
+def rebuild_record[T](record: type[T], value: Map) -> T:
     """Convert an object that ``load_record`` has accepted before, without validating its values, which is faster.
 
     Custody rules read millions of statements several times each. The result shares data with ``value``.

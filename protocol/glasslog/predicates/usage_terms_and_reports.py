@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
@@ -20,7 +20,7 @@ from glasslog.predicates.field_types import (
 )
 from glasslog.predicates.schema import member, record
 
-Action: TypeAlias = Literal[
+Action = Literal[
     "train",
     "finetune",
     "distil",

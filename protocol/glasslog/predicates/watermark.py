@@ -5,13 +5,13 @@ They are logged before any model can have been distilled from the watermarked ou
 
 from __future__ import annotations
 
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import Commitment, Count, Decimal, Name, Resource
 from glasslog.predicates.schema import ChoiceKind, TextKind, member, record
 
-Random: TypeAlias = Annotated[str, TextKind("32 bytes as base64", 44, "[A-Za-z0-9+/]{43}=")]
+Random = Annotated[str, TextKind("32 bytes as base64", 44, "[A-Za-z0-9+/]{43}=")]
 
 
 @record

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
@@ -16,8 +16,8 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, D
 from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.schema import load_record, member, record
 
-Key: TypeAlias = tuple[str, bytes]  # algorithm, digest
-WithdrawalReason: TypeAlias = Literal[
+Key = tuple[str, bytes]  # algorithm, digest
+WithdrawalReason = Literal[
     "error", "superseded", "rights", "consent-revoked", "safety", "order", "contamination", "other"
 ]
 NOT_FOR_CAUSE = ("error", "superseded")  # these concern one attestation; the others object to the weights or data

@@ -7,7 +7,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from hashlib import sha256
-from typing import TypeAlias, cast
+from typing import cast
 
 from glasslog.crypto.identity import ED25519_SIGNATURE_BYTES, Ed25519Key, verify_ed25519
 from glasslog.encoding import codec
@@ -70,7 +70,7 @@ class VerifiedEnvelope:
     statement: Statement = field(repr=False, compare=False)
 
 
-PublisherEntry: TypeAlias = ParsedAdmission | VerifiedKeySet | VerifiedEnvelope
+type PublisherEntry = ParsedAdmission | VerifiedKeySet | VerifiedEnvelope
 
 
 def publisher_id(root: bytes) -> bytes:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from glasslog.ledger.membership import Membership
 from glasslog.ledger.timestamps import Voting
@@ -49,7 +49,7 @@ class EpochMembership:
         return () if self.change is None else (self.change.leaf, *self.members.leaves())
 
 
-EpochHistory: TypeAlias = tuple[EpochMembership, ...]
+type EpochHistory = tuple[EpochMembership, ...]
 """All epochs of a log up to some size, from the first one on."""
 
 

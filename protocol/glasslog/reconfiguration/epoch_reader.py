@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
 
 from glasslog.encoding import codec
 from glasslog.errors import AdmissionError, MissingError
@@ -17,7 +16,7 @@ from glasslog.reconfiguration.validation import check_change, check_governed, ch
 from glasslog.rule_versions import Rules
 
 _FORMAT = CHANGE_DOMAIN.rstrip("0123456789").encode()  # the prefix shared by all format versions
-NextEnding: TypeAlias = Callable[[int], tuple[int, HeightEnd] | None]
+type NextEnding = Callable[[int], tuple[int, HeightEnd] | None]
 """A function from a leaf index to the next height-end leaf at or after it, with that leaf's index."""
 
 

@@ -15,7 +15,7 @@ from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog.crypto import merkle
 from glasslog.crypto.merkle import HASH_BYTES
@@ -28,7 +28,7 @@ KEY_BYTES = 32
 KEY_BITS = 256
 EMPTY_TREE = sha256(b"").digest()
 
-Subtree: TypeAlias = tuple[bytes, bytes]
+type Subtree = tuple[bytes, bytes]
 """A subtree of the records tree, represented by any one of its keys and its hash."""
 
 _leaf = sha256(b"\x00").copy
@@ -175,7 +175,7 @@ class Placement:
     path: bytes
 
 
-RecordProof: TypeAlias = Inclusion | Exclusion | Placement
+type RecordProof = Inclusion | Exclusion | Placement
 
 
 def records_root(keys_root: bytes | None, distinct: int, total: int, tree: bytes) -> bytes:

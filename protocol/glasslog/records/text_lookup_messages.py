@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Literal, NoReturn, TypeAlias
+from typing import Literal, NoReturn
 
 from glasslog.errors import DecodeError, ProofError
 from glasslog.records.digests import DIGEST_BYTES
@@ -17,9 +17,9 @@ DIGESTS_MAX = 520
 NGRAM_DIGESTS_MAX = 2_080
 DATASETS_MAX = 1_000
 
-Level: TypeAlias = Literal["exact", "normal", "ngram"]
-Asked: TypeAlias = tuple[Level, bytes]
-_Items: TypeAlias = list[tuple[str, bytes]]
+type Level = Literal["exact", "normal", "ngram"]
+type Asked = tuple[Level, bytes]
+type _Items = list[tuple[str, bytes]]
 
 _LEVELS: Mapping[str, Level] = {"exact": "exact", "normal": "normal", "ngram": "ngram"}
 _PASSED_OVER = bytes([*range(ord("!")), ord(">"), *range(0x7F, 0x100)])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias, cast
+from typing import Literal, cast
 
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
@@ -11,11 +11,11 @@ from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, R
 from glasslog.report.document import CustodyRuleResult, ReportDocument
 from glasslog.text.quoting import truncate
 
-_Ledger: TypeAlias = Literal["intact", "broken", "unable"]
-_Signer: TypeAlias = Literal["known", "unknown", "unable"]
-_Claims: TypeAlias = Literal["consistent", "inconsistent", "unable"]
-_Severity: TypeAlias = Literal["critical", "major", "minor", "note"]
-_Result: TypeAlias = Literal["pass", "fail", "not-applicable", "unable"]
+type _Ledger = Literal["intact", "broken", "unable"]
+type _Signer = Literal["known", "unknown", "unable"]
+type _Claims = Literal["consistent", "inconsistent", "unable"]
+type _Severity = Literal["critical", "major", "minor", "note"]
+type _Result = Literal["pass", "fail", "not-applicable", "unable"]
 _TEXT_MAX, _NAME_MAX = 2_000, 255  # limits of the predicate's text and name fields
 _INDICES_MAX, _NOTE_MAX = 20, 300
 

@@ -556,7 +556,7 @@ class ReportDocument:
             return ()
         try:
             parsed = json.loads(other)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return ("form",)
         value = json.loads(own)
         if not isinstance(parsed, dict):
@@ -572,7 +572,7 @@ class ReportDocument:
             if their_answer and self.summary.answer and their_answer["state"] != self.summary.answer.state:
                 return True
             return _read_conclusion(theirs) != _read_conclusion(self.to_value())
-        except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
+        except ValueError, RecursionError, LookupError, TypeError, AttributeError:
             return False  # it is no report, which `differing` says
 
     @property

@@ -219,7 +219,7 @@ def count_signers(
             receipt = CoseReceipt.parse(data)
             name, key = owners[receipt.kid]
             receipt.verify_inclusion(entry, key)
-        except (ProtocolError, KeyError):
+        except ProtocolError, KeyError:
             continue
         if receipt.checkpoint.origin == origin:
             agreed.setdefault((receipt.checkpoint, receipt.numbers[1]), set()).add(name)

@@ -99,7 +99,7 @@ class ReceiptKey:
         try:
             point = EllipticCurvePublicNumbers(x, y, SECP256R1()).public_key()
             point.verify(encode_dss_signature(r, s), message, ECDSA(SHA256()))
-        except (InvalidSignature, ValueError):
+        except InvalidSignature, ValueError:
             return False
         return True
 

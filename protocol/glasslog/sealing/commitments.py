@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import TypeAlias
 
 from glasslog.crypto import merkle
 from glasslog.crypto.merkle import hash_leaf
@@ -41,7 +40,7 @@ class FieldOpening:
     path: bytes
 
 
-Opening: TypeAlias = StatementOpening | FieldOpening
+type Opening = StatementOpening | FieldOpening
 
 
 def compute_commitment(genesis_hash: bytes, author: str, number: int, salt: bytes, content_root: bytes) -> bytes:

@@ -66,7 +66,7 @@ class Reader:
             raise DecodeError("SEAL-08", f"the key of {name} does not match the fingerprint on its line")
         try:
             MLKEM768PublicKey.from_public_bytes(reader.mlkem)
-        except (ValueError, InvalidKey):
+        except ValueError, InvalidKey:
             raise DecodeError("SEAL-08", f"the ML-KEM-768 key of {name} is invalid") from None
         return reader
 
@@ -121,7 +121,7 @@ class ReaderKey:
         try:
             inner = SecretBox(envelope.outer_key(shared)).decrypt(envelope.box)
             return SealedBox(PrivateKey(self.x25519)).decrypt(inner)
-        except (CryptoError, ValueError):
+        except CryptoError, ValueError:
             raise ProofError("SEAL-07", "the envelope was changed since it was made") from None
 
 

@@ -157,7 +157,7 @@ def _opened(entry: LoggedAttestation, genesis_hash: bytes) -> list[bytes]:
                 is_opened = type(number) is int and stated == compute_commitment(
                     genesis_hash, entry.author, number, *content
                 )
-        except (ProtocolError, ValueError):
+        except ProtocolError, ValueError:
             continue
         if is_opened:
             found.append(stated)

@@ -99,7 +99,7 @@ def list_name_paths(span: Range) -> list[str]:
 
 def collect_names(leaves: Sequence[bytes], entries: Sequence[DecodedEntry | None]) -> bytes:
     """Return the words of an entry bundle's names, a line each. They are the same in a small and a large range."""
-    found = set(filter(None, map(_find_names, leaves, entries)))
+    found = set(filter(None, map(_find_names, leaves, entries, strict=False)))
     lines = {f"{word} {'p' if named.is_of_publisher else 'm'}\n" for named in found for word in list_name_words(named)}
     return "".join(lines).encode()
 

@@ -74,7 +74,7 @@ def cut_tail(size: int) -> Range | None:
 
 def count_terms(leaves: Sequence[bytes], entries: Sequence[DecodedEntry | None]) -> bytes:
     """Return an entry bundle's terms with their counts, packed. They are the same in a small and a large range."""
-    counts = Counter(chain.from_iterable(map(list_terms, leaves, entries)))
+    counts = Counter(chain.from_iterable(map(list_terms, leaves, entries, strict=False)))
     return b"".join(_COUNTED_TERM.pack(term, count - 1) for term, count in counts.items())
 
 

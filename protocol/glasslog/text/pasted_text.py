@@ -10,11 +10,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
 from textwrap import dedent
-from typing import TypeVar
 
 from glasslog.errors import DecodeError
-
-T = TypeVar("T")
 
 # No-break spaces become spaces. Soft hyphens, zero-width characters, direction marks and byte order marks disappear.
 _INVISIBLE = dict.fromkeys(map(ord, "\u00a0\u2007\u202f"), " ") | dict.fromkeys(
@@ -70,7 +67,7 @@ def clean_lines(text: str) -> str:
     return cleaned and f"{cleaned}\n"
 
 
-def find_encoded(text: str, prefix: str, decode: Callable[[str], T]) -> list[T]:
+def find_encoded[T](text: str, prefix: str, decode: Callable[[str], T]) -> list[T]:
     """Return the distinct values in a text that are written as ``prefix`` and base64, perhaps across quoted lines.
 
     Nothing marks a value's end, so it ends at the first white space where ``decode`` raises no ValueError or

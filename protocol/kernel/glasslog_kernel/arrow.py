@@ -9,12 +9,12 @@ from __future__ import annotations
 import importlib
 from array import array
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
 from glasslog_kernel.boundary import Bytes, call
 from glasslog_kernel.table_options_and_results import KeyedRows, Wanted, read_answer
 
-ArrowObject: TypeAlias = Any  # pyarrow has no types
+type ArrowObject = Any  # pyarrow has no types
 
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 # By pyarrow type name: the layout's letter in src/arrow.rs, and the byte width of a number or an offset.

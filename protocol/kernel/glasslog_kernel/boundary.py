@@ -7,9 +7,8 @@ import sys
 from collections.abc import Iterable
 from ctypes import POINTER, c_char_p, c_int, c_size_t, c_ssize_t, c_void_p, py_object
 from pathlib import Path
-from typing import TypeAlias
 
-Bytes: TypeAlias = bytes | bytearray | memoryview
+type Bytes = bytes | bytearray | memoryview
 
 
 class KernelError(RuntimeError):

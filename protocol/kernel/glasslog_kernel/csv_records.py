@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 from glasslog_kernel.boundary import Bytes, call, unpack_numbers
 from glasslog_kernel.table_options_and_results import KeyedRows, Wanted, read_answer
 
-Regular: TypeAlias = tuple[bytes, bytes, bytes, bytes, bool, bool]  # the fields of ``Regular`` in src/tables.rs
+type Regular = tuple[bytes, bytes, bytes, bytes, bool, bool]  # the fields of ``Regular`` in src/tables.rs
 
 
 def find_run(data: Bytes, regular: Regular) -> tuple[int, int, int | None]:

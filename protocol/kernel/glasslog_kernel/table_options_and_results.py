@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog_kernel.boundary import Bytes, pack, unpack_numbers
 from glasslog_kernel.text_normalization import describe_unicode
 
-Source: TypeAlias = int | str | None  # a column index, or a constant that all rows have
-Form: TypeAlias = Mapping[str, Source] | Source  # an object with its fields in canonical order, or a single value
+type Source = int | str | None  # a column index, or a constant that all rows have
+type Form = Mapping[str, Source] | Source  # an object with its fields in canonical order, or a single value
 
 
 class Wanted(NamedTuple):

@@ -33,7 +33,7 @@ def test_its_signs_are_those_of_exact_arithmetic() -> None:
     words = [int.from_bytes(drawn[8 * at : 8 * at + 8], "little") for at in range(300)]
     for direction in range(8):
         signs = [2 * (word >> direction & 1) - 1 for word in words]
-        found = [300 * sum(map(mul, row, signs)) - sum(row) * sum(signs) for row in whole]
+        found = [300 * sum(map(mul, row, signs, strict=True)) - sum(row) * sum(signs) for row in whole]
         wanted = [20 * one > sum(found) for one in found]
         assert read_signs(rows, EPOCH, 8)[:, direction].tolist() == wanted
     keys = shake_256(b"glasslog/imprint/v1\0rows\0public-1").digest(8 * 300)

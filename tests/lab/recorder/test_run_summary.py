@@ -37,10 +37,10 @@ def test_what_was_not_committed_is_never_shortened(tmp_path: Path) -> None:
 class Module:
     """The part of ``torch.nn.Module`` that naming needs."""
 
-    def __init__(self, *children: "Module", weights: int = 0) -> None:
+    def __init__(self, *children: Module, weights: int = 0) -> None:
         self._children, self._weights = children, [object() for _ in range(weights)]
 
-    def children(self) -> tuple["Module", ...]:
+    def children(self) -> tuple[Module, ...]:
         return self._children
 
     def parameters(self) -> list[object]:

@@ -11,7 +11,7 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.main, pytest.mark.processes]
 
-Attack: TypeAlias = "Callable[[MemberConnection], Awaitable[None]]"
+type Attack = Callable[[MemberConnection], Awaitable[None]]
 
 
 class Scene:
@@ -47,7 +47,7 @@ class Scene:
             with trio.move_on_after(PATIENCE):
                 try:
                     await act(connection)
-                except (StreamEnded, OSError):
+                except StreamEnded, OSError:
                     return  # the victim closed: that is the point
 
         await self.host.dial(self.endpoint, peer_id_of(self.town.members()["victim"].public_key), serve)
@@ -367,7 +367,7 @@ def test_member_cannot_use_up_descriptors_with_many_connections() -> None:
         async def hold(connection: MemberConnection) -> None:
             try:
                 await connection.link_stream()
-            except (StreamEnded, RefusedError):
+            except StreamEnded, RefusedError:
                 refused.append(connection)
                 return
             admitted.append(connection)

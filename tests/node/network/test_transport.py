@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Any, TypeAlias
+from typing import Any
 
 import pytest
 import trio
@@ -26,8 +26,8 @@ from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.main
 
-Make: TypeAlias = Callable[..., "Transport"]
-Kind: TypeAlias = Callable[..., Make]
+type Make = Callable[..., "Transport"]
+type Kind = Callable[..., Make]
 
 
 def memory_kind(*names: str) -> Make:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
@@ -41,7 +41,7 @@ THIRD_PARTIES = ("third.example", "fourth.example")
 SPONSOR = "sponsor.example"
 CHECKS = (GradedFinding, WeightWatermarkFinding, Replay)
 CONTENT = [(TENSORS, "tuned"), (TENSORS, "base"), (RECORDS, "corpus"), (RECORDS, "holdout"), (HEAD, "tune-run")]
-Intrusion: TypeAlias = tuple[int, str, Statement]  # before which step, by whom, what
+type Intrusion = tuple[int, str, Statement]  # before which step, by whom, what
 
 
 def on_anothers_base(story: Story) -> Story:

@@ -17,7 +17,7 @@ from cli.investigate.test_audit_report import ASKED, glasslog
 from glasslog.report import ReportDocument
 from glasslog_host.errors import OperatingError
 from glasslog_reader.reporting.safe_text import find_direction, isolate, show
-from glasslog_reader.reporting.typesetting import find_levels, order_runs
+from glasslog_reader.reporting.typesetting import find_levels
 from reader.reporting.test_html_and_pdf import Page
 from support.claims_ledger import Story
 from support.command_line import Outcome
@@ -111,7 +111,6 @@ def test_name_from_the_right_stays_whole_in_a_sentence() -> None:
     assert plain == "By محمد 12, 2024"
     assert levels[3:10] == [1, 1, 1, 1, 1, 2, 2]
     assert not any(levels[10:]), "what follows is not drawn into it"
-    assert order_runs([0, 1, 2, 0]) == [0, 2, 1, 3]
     assert isolate("plain") == "plain"
 
 

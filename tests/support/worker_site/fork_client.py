@@ -101,7 +101,7 @@ def run_in_fork():
     try:
         if connection.recv(32) != DECLINED:
             wait_and_exit(connection)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # Python ignores an error in sitecustomize, and would run the command for a second time.
         os.write(2, b"the fork server of the tests has ended\n")
         os._exit(os.EX_SOFTWARE)

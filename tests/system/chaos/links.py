@@ -124,7 +124,7 @@ class Proxy:
                 async for due, chunk in receive:
                     await trio.sleep_until(due)
                     await target.send_all(chunk)
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 pass
             connection.cancel()
 
@@ -136,7 +136,7 @@ class Proxy:
             while True:
                 try:
                     chunk = bytes(await source.receive_some(CHUNK_BYTES))
-                except (trio.BrokenResourceError, trio.ClosedResourceError):
+                except trio.BrokenResourceError, trio.ClosedResourceError:
                     return
                 while self._over(pair).stalled:
                     await trio.sleep(0.05)

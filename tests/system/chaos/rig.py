@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import httpx
 import trio
@@ -26,7 +26,7 @@ from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet
 from support.waiting import PATIENCE
 
-Node: TypeAlias = TestnetNode  # under its own name pytest would take it for a test class
+Node = TestnetNode  # under its own name pytest would take it for a test class
 
 _DIGEST_BYTES = 32
 EPOCH = 2  # of a new log

@@ -7,15 +7,14 @@ from collections.abc import Callable
 from dataclasses import is_dataclass
 from enum import Enum
 from types import FunctionType, NoneType
-from typing import Any, TypeVar
+from typing import Any
 
 from system.simulation.suite import CheapNotes
 
-T = TypeVar("T")
 Copier = Callable[[Any, dict[int, Any]], Any]
 
 
-def clone(value: T) -> T:
+def clone[T](value: T) -> T:
     """Return a copy whose mutable parts are its own; frozen dataclasses, tuples and atoms are shared."""
     memo = dict[int, Any]()
     copied: T = _clone(value, memo)

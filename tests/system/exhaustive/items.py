@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
 from system.simulation.invariants import digest_of
 
 VIEWS_MAX = 12
 
-Content: TypeAlias = SignedProposal | Vote | Certificate
+type Content = SignedProposal | Vote | Certificate
 
 
 class Item(NamedTuple):

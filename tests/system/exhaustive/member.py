@@ -17,7 +17,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import TypeAlias
 
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
@@ -61,7 +60,7 @@ TIMING = Timing(
 ENTRIES = 33  # more than half of the author's quota a height: every height takes one block
 WALL_OF_TWIN = 1_500  # genesis is at 1000 and every height takes 1 ms: what a twin proposes differs by its time
 
-Key: TypeAlias = tuple[object, ...]
+type Key = tuple[object, ...]
 
 
 @dataclass(frozen=True)

@@ -24,7 +24,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from glasslog.consensus.replica import Replica
 from system.exhaustive.items import Items, bits
@@ -35,9 +34,9 @@ from system.simulation.cluster import MakeReplica
 
 BITS = 20  # of a local state's number in a world's
 MASK = (1 << BITS) - 1
-World: TypeAlias = int
-Path: TypeAlias = list[tuple[int, Move]]  # (instance, its move)
-Seat: TypeAlias = tuple[int, list[int], range]  # instance, who else is in its part, the round's views
+type World = int
+type Path = list[tuple[int, Move]]  # (instance, its move)
+type Seat = tuple[int, list[int], range]  # instance, who else is in its part, the round's views
 START: World = 0
 
 

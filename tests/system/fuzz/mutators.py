@@ -157,7 +157,7 @@ def mutate_cbor(data: bytes, rng: Random, depth: int = 0) -> bytes:
             return spell_otherwise(data, rng)
         value = codec.decode(data, size_max=1 << 22, tags=(18,), depth_max=32)
         return codec.encode(mutate_tree(value, rng, depth))
-    except (DecodeError, ValueError, TypeError, RecursionError, OverflowError):
+    except DecodeError, ValueError, TypeError, RecursionError, OverflowError:
         return mutate_bytes(data, rng)
 
 
@@ -165,7 +165,7 @@ def mutate_json(data: bytes, rng: Random) -> bytes:
     """Change one value in JSON, or how a value is spelt."""
     try:
         text = json.dumps(mutate_tree(json.loads(data), rng), ensure_ascii=rng.random() < 0.5)
-    except (ValueError, RecursionError, TypeError):
+    except ValueError, RecursionError, TypeError:
         return mutate_bytes(data, rng)
     if rng.random() < 0.4:
         numbers = ("1e400", "-0", "1E-9", "0.1000000000000000055511151231257827", "1" * 30, "1" * 5_000, "NaN", "01")
@@ -224,7 +224,7 @@ def _mutate_words(line: str, rng: Random, words: Sequence[str]) -> str:
             prefix, plus, encoded = word.rpartition("+")
             try:
                 inner = base64.b64decode(encoded, validate=True)
-            except (binascii.Error, ValueError):
+            except binascii.Error, ValueError:
                 return mutate_bytes(line.encode("utf-8", "replace"), rng).decode("utf-8", "replace")
             found[at] = prefix + plus + base64.b64encode(mutate_cbor(inner, rng)).decode()
         case _:

@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import trio
 
@@ -22,8 +22,6 @@ from support.waiting import PATIENCE
 from system.chaos.rig import Load, Node, stop, until
 from system.chaos.world import MixedFleet
 
-T = TypeVar("T")
-R = TypeVar("R")
 COMMAND_SECONDS = 5 * PATIENCE
 
 
@@ -169,7 +167,7 @@ class Life:
                 await trio.sleep(0.5)
 
 
-async def side_by_side(work: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
+async def side_by_side[T, R](work: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
     """Do the same for each at once, as institutes on one call do."""
     results: dict[int, R] = {}
 

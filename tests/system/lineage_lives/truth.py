@@ -45,7 +45,7 @@ class Dataset(Work):
 @dataclass(eq=False, repr=False)
 class Model(Work):
     values: tuple = ()
-    base: "Model | None" = None
+    base: Model | None = None
     datasets: tuple = ()
     teachers: tuple = ()
     evaluators: tuple = ()

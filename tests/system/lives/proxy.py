@@ -73,7 +73,7 @@ def run_proxy(target: str) -> Generator[Proxy]:
                     node.request(self.command, self.path, body or None, dict(self.headers))
                     response = node.getresponse()
                     return response.status, response.getheaders(), response.read()
-                except (OSError, HTTPException):
+                except OSError, HTTPException:
                     return 502, [("content-type", "text/html")], PAGE
 
         def reply(self, status: int, headers: list[tuple[str, str]], body: bytes) -> None:

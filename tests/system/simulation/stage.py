@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from glasslog.consensus.effects import PeerMessage
 from glasslog.consensus.messages import BlockBody, Message, Status
@@ -20,7 +20,6 @@ from system.simulation.swarm import Swarm
 from system.simulation.transcript import Transcript
 
 LATENCY = 10
-T = TypeVar("T")
 
 
 class Steady(Random):

@@ -63,7 +63,7 @@ def rows() -> Parts:
                 store.commit(records)
         environment = open_environment(folder, readonly=True)
         with environment.read() as txn:
-            for database in [field.name for field in fields(LedgerDatabases)]:
+            for database in [member.name for member in fields(LedgerDatabases)]:
                 with txn.cursor(getattr(environment.db, database)) as cursor:
                     found |= {f"{database}/{bytes(key).hex()}": bytes(value) for key, value in cursor}
         environment.close()

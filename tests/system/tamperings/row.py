@@ -8,12 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -32,7 +29,7 @@ class Found:
 
 
 @dataclass(frozen=True)
-class Tampering(Generic[T]):
+class Tampering[T]:
     """One row. ``at`` are places, joined by " and ". ``also`` are the codes of what follows: another root, say."""
 
     what: str
@@ -55,7 +52,7 @@ class Tampering(Generic[T]):
 
 
 @dataclass(frozen=True)
-class Original(Generic[T]):
+class Original[T]:
     """Something honest. ``make`` gives a copy that may be altered, ``judge`` what the product says of one."""
 
     title: str

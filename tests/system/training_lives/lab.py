@@ -42,7 +42,7 @@ class Checkpoint:
     name: str = ""
     mixture: frozenset = frozenset()
     sources: tuple = ()
-    base: "Checkpoint | None" = None  # the average from which its training started
+    base: Checkpoint | None = None  # the average from which its training started
 
 
 @dataclass

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog.claims.verdict import objections
 from glasslog.claims.verdict.objections import Objection
@@ -25,8 +25,8 @@ class Failure(NamedTuple):
     is_disallowed: bool
 
 
-Outcomes: TypeAlias = "dict[tuple[str, bool], VerifiedFiles | Failure]"
-Verify: TypeAlias = "Callable[[str, bool], VerifiedFiles | Failure]"
+type Outcomes = dict[tuple[str, bool], VerifiedFiles | Failure]
+type Verify = Callable[[str, bool], VerifiedFiles | Failure]
 
 DEPTH_MAX = 4  # an adapter, its base, that model's code, and one more
 REFERENCES_MAX = 64  # different ones for one model, at all depths together

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeAlias
 
 from glasslog.claims.index.file_listing import LocalFiles
 from glasslog.claims.index.logged_pins import LoggedPin
@@ -22,7 +21,7 @@ from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.start.facts import summarize, summarize_pin
 from glasslog_host.errors import OperatingError
 
-Find: TypeAlias = Callable[[Wanted, Requirements], Evidence]
+type Find = Callable[[Wanted, Requirements], Evidence]
 
 _OTHER_MODELS = ("wrong-name", "wrong-source")
 _OTHER_AUTHORS = ("wrong-publisher", "wrong-pinner")
@@ -60,8 +59,8 @@ class Candidate:
         return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
 
 
-Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
-Outcome: TypeAlias = Accepted | VerificationError
+type Accepted = tuple[Candidate, AllowlistUsed | None]
+type Outcome = Accepted | VerificationError
 
 
 def select_rule(find: Find, files: ModelFiles | None, request: Request, known: Sequence[Objection]) -> Outcome:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.index.attestation_index import Claims
@@ -16,9 +16,9 @@ from glasslog_reader.searching.log_entry import Entry
 if TYPE_CHECKING:
     from glasslog_reader.verdict_claims import VerdictStore
 
-Attested: TypeAlias = LoggedRelease | LoggedPin
+type Attested = LoggedRelease | LoggedPin
 """A release or a pin, with which a download can be compared."""
-ListAbsent: TypeAlias = Callable[[Sequence[str]], tuple[str, ...]]
+type ListAbsent = Callable[[Sequence[str]], tuple[str, ...]]
 
 
 class Wanted(NamedTuple):

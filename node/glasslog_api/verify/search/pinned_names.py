@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from glasslog.claims.lineage.pinned_sources import digest_names
 from glasslog.predicates._source_names import FORMER_NAMES_MAX, list_former_sources
@@ -19,7 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader.searching.log_entry import Entry, select
 from glasslog_reader.searching.query import SUBJECT_ROLES, Query
 
-Pins: TypeAlias = list[tuple[Entry, Pin]]
+type Pins = list[tuple[Entry, Pin]]
 
 QUESTIONS_MAX = FORMER_NAMES_MAX - 1  # for one repository, because the Hub limits the rate of requests
 VETO_COPY = "Not an approval: a copy of"  # how the description of the copy in a veto begins (PN8)

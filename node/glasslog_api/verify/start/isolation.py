@@ -12,7 +12,7 @@ from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.verdict.objections import Code
@@ -30,7 +30,7 @@ from glasslog_artifacts.hub.hub_cache import find_hub_home, name_folder
 from glasslog_host.command_folder import make_command_folder
 from glasslog_host.files.file_io import cannot_write
 
-Failures: TypeAlias = Sequence[tuple[str, VerificationError]]
+type Failures = Sequence[tuple[str, VerificationError]]
 """The commit of each snapshot that did not verify, with its verdict."""
 
 _OFFLINE = {

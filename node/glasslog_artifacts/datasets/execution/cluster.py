@@ -10,7 +10,7 @@ import pickle
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Any, NoReturn, TypeVar, TypeVarTuple
+from typing import Any, NoReturn
 
 from glasslog_artifacts.datasets.chunks import Chunk, Job
 from glasslog_artifacts.datasets.execution.scheduler import (
@@ -31,9 +31,6 @@ from glasslog_host.errors import refuse
 from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, Task, open_cluster
 from glasslog_host.text_files import quote
-
-_T = TypeVar("_T")
-_Arguments = TypeVarTuple("_Arguments")
 
 TASK_BYTES = 8 << 20  # each task costs the Dask scheduler milliseconds
 _BLIND_BYTES = 32 << 13
@@ -58,7 +55,7 @@ class Cluster:
         """The number of tasks to keep in flight."""
         return self.executor.prefetch
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+    def start[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> Task[T]:
         """Start a task; it raises OperatingError CLUSTER-02 if no worker is left, CLUSTER-03 if its worker fails."""
         pickled = _PickledTask(pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL))
         task = self.executor.start(_do_task, self.software, pickled)

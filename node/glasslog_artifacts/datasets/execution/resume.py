@@ -17,7 +17,7 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, BinaryIO, Protocol, TypeAlias
+from typing import Any, BinaryIO, Protocol
 
 from glasslog_artifacts.datasets.chunks import Job, digest_job
 from glasslog_artifacts.datasets.execution.run_summary import RunSummary
@@ -35,7 +35,7 @@ from glasslog_host.text_files import quote
 SAVE_SECONDS = 1.0  # between two journal lines
 _CHUNK_BYTES = 1 << 20
 
-_Line: TypeAlias = dict[str, Any]
+type _Line = dict[str, Any]
 
 
 class FileDigester(Protocol):

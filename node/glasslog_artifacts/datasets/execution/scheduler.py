@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog_artifacts.datasets.chunks import FILE_OPENING_BYTES, Chunk, Job, ParsedChunk, RecordDigests, key_records
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadPlan, RecordFormat
@@ -38,15 +38,15 @@ from glasslog_host.text_files import quote
 BATCH_KEYS_BYTES_MAX = 128 << 20  # per task: a small file can expand to very many records
 
 
-PlainReadPlan: TypeAlias = list[
+type PlainReadPlan = list[
     tuple[str, Place, RecordFormat | None]
 ]  # name, location and format as plain tuples, which pickle fast
-FileEnd: TypeAlias = tuple[int, int, bytes, bytes | None]
+type FileEnd = tuple[int, int, bytes, bytes | None]
 """A finished file: the task's running record count after it, its size, its SHA-256, and its MD5 if needed.
 
 A named tuple would take six times as long to send between processes.
 """
-OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
+type OnRecords = Callable[[Sequence[Record]], None]
 
 # Work is measured in bytes of plain text.
 WORTH_BYTES = 4 << 20  # less than this is done before workers could start

@@ -11,7 +11,6 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import cached_property
-from typing import TypeVar, TypeVarTuple
 
 from glasslog.crypto import merkle
 from glasslog.encoding import codec
@@ -44,9 +43,6 @@ from glasslog_host.process_pool import open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, InlineExecutor, in_order
 from glasslog_host.text_files import quote
-
-_T = TypeVar("_T")
-_Arguments = TypeVarTuple("_Arguments")
 
 RANGE_KEYS = 1 << 19  # a range has at most about this many, until there are 4,096 ranges
 SLICE_KEYS_MIN = 1 << 22  # a power of two, so that a slice is a subtree of the order tree
@@ -186,8 +182,8 @@ class StoredBuild:
         """Return the folder of this build's parts for an index."""
         return stored_index.find_parts(head, self._build)
 
-    def _run_stage(
-        self, stage: str, function: Callable[[*_Arguments], Receipt], tasks: Sequence[tuple[*_Arguments]]
+    def _run_stage[*Arguments](
+        self, stage: str, function: Callable[[*Arguments], Receipt], tasks: Sequence[tuple[*Arguments]]
     ) -> list[Receipt]:
         receipts = list[Receipt]()
         for receipt in self._run(function, tasks):
@@ -195,7 +191,9 @@ class StoredBuild:
             self._how.on_steps(stage, len(receipts), len(tasks))
         return receipts
 
-    def _run(self, function: Callable[[*_Arguments], _T], tasks: Iterable[tuple[*_Arguments]]) -> Iterator[_T]:
+    def _run[*Arguments, T](
+        self, function: Callable[[*Arguments], T], tasks: Iterable[tuple[*Arguments]]
+    ) -> Iterator[T]:
         """Yield the results of tasks in order, and raise the first task's error as if it had run here."""
         started = (self._workers.start(_return_error, function, arguments) for arguments in tasks)
         for result in in_order(started, lambda: self._workers.prefetch):
@@ -240,7 +238,9 @@ class StoredBuild:
             self._how.report(f"the earlier index is now {kept}, which answers for the earlier attestation")
 
 
-def _return_error(function: Callable[[*_Arguments], _T], arguments: tuple[*_Arguments]) -> _T | OperatingError:
+def _return_error[*Arguments, T](
+    function: Callable[[*Arguments], T], arguments: tuple[*Arguments]
+) -> T | OperatingError:
     """Return an expected error instead of raising it, because a cluster would repeat the task and blame the worker."""
     try:
         return function(*arguments)

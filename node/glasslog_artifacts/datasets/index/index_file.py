@@ -29,7 +29,7 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_artifacts.datasets.index import record_key_storage
-from glasslog_artifacts.datasets.index.index_location import AnyLocation, IndexLocation, add_suffix, locate_index
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, add_suffix, locate_index
 from glasslog_artifacts.datasets.index.key_proofs import KeyProver, RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
 from glasslog_artifacts.datasets.index.stored_index import (
@@ -100,7 +100,7 @@ def list_ngram_indexes(index: Path) -> list[Path]:
     return sorted(index.parent.glob(f"{escape(index.name)}.overlap*"))
 
 
-def find_answerable_index(index: AnyLocation) -> AnyLocation:
+def find_answerable_index[AnyLocation: IndexLocation](index: AnyLocation) -> AnyLocation:
     """Return the n-gram index from which questions about texts are answered (D31)."""
     return add_suffix(index, ".overlap-text")
 

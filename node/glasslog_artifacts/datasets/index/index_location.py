@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias, TypeVar
+from typing import TYPE_CHECKING
 
 from glasslog_artifacts.files.locations import as_location, is_url, mask_credentials
 from glasslog_host.errors import OperatingError, refuse
@@ -79,8 +79,7 @@ class StoreUrl:
                 return False
 
 
-IndexLocation: TypeAlias = Path | StoreUrl
-AnyLocation = TypeVar("AnyLocation", bound=IndexLocation)
+type IndexLocation = Path | StoreUrl
 
 
 @lru_cache(maxsize=4)
@@ -112,7 +111,7 @@ def locate_index(word: str | os.PathLike[str] | StoreUrl) -> IndexLocation:
     return StoreUrl(f"{scheme.lower()}://{rest}")
 
 
-def add_suffix(location: AnyLocation, suffix: str) -> AnyLocation:
+def add_suffix[AnyLocation: IndexLocation](location: AnyLocation, suffix: str) -> AnyLocation:
     """Return the file or object whose name is this one's with a suffix, which may have slashes."""
     if isinstance(location, StoreUrl):
         return replace(location, suffix=location.suffix + suffix)

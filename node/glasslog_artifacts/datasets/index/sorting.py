@@ -52,7 +52,7 @@ def sort_keys(keys: bytes) -> bytes:
     for (key,) in iter_unpack("32s", keys):
         by_first[key[0]].append(key)
     found = [*chain.from_iterable(map(sorted, by_first))]
-    if any(map(eq, found, islice(found, 1, None))):
+    if any(map(eq, found, islice(found, 1, None), strict=False)):
         return _pack(Counter(found))
     return _ONCE.join([*found, b""])
 
@@ -66,7 +66,7 @@ def merge_entries(entries: bytes) -> bytes:
     found = sorted(cut(entries, ENTRY_BYTES))  # Timsort finds the runs and merges them
     merged = b"".join(found)
     beginnings = memoryview(merged).cast("Q")[:: ENTRY_BYTES // 8]
-    if not any(map(eq, beginnings, beginnings[1:])):
+    if not any(map(eq, beginnings, beginnings[1:], strict=False)):
         return merged
     counts = Counter[bytes]()
     for key, count in iter_unpack(">32sQ", merged):
@@ -100,7 +100,7 @@ class Runs:
         """Add a run; raises OperatingError FILE-08 if there is no room for it."""
         column = entries[self._depth :: ENTRY_BYTES]
         fences = array("I", [bisect_left(column, byte) for byte in range(257)])
-        self._sizes = [*map(sum, zip(self._sizes, map(sub, fences[1:], fences), strict=True))]
+        self._sizes = [*map(sum, zip(self._sizes, map(sub, fences[1:], fences, strict=False), strict=True))]
         if not self._runs:
             self._first = entries
         else:

@@ -47,7 +47,9 @@ def fold_entries(entries: bytes, bits: int) -> bytes:
         return key_sorting_and_merkle.fold_entries(entries, bits)
     listed = cut(entries, ENTRY_BYTES)
     numbers = [*map(int.from_bytes, listed)]
-    between = chain(map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])
+    between = chain(
+        map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None), strict=False)), [_ENTRY_BITS + 1]
+    )
     highest, found, first = _ENTRY_BITS - bits, list[bytes](), 0
     lefts, heights, lowest = list[bytes](), list[int](), _ENTRY_BITS + 1  # of nodes that wait for their right child
     for end, (leaf, height) in enumerate(zip(cut(merkle.hash_leaves(listed), 32), between, strict=False), 1):

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from itertools import groupby, pairwise, starmap
 from operator import lt
 from struct import iter_unpack, pack
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog.records import Branch, Subtree, fold
 from glasslog.records.proof import KEY_BITS, KEY_BYTES, bit_of, first_difference, hash_node
@@ -24,7 +24,7 @@ ROW_BYTES = 40
 _ROW = ">Q32s"
 _ENTRIES_AT_ONCE = 1 << 17  # anyone who contributes plain records can put any number of keys under one prefix
 
-ReadEntries: TypeAlias = Callable[[int, int], bytes]
+type ReadEntries = Callable[[int, int], bytes]
 """A function that returns the sorted entries from one index up to another."""
 
 

@@ -15,7 +15,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from importlib import import_module
 from itertools import accumulate
-from typing import TypeAlias
 
 from glasslog_artifacts.datasets.chunks import (
     Chunk,
@@ -56,7 +55,7 @@ _LIMITS = {
 _NARROW_FLOAT = re.compile(r"\b(?:half)?float\b(?!:)")  # as pyarrow names the types, also nested ones
 _SECONDS_MAX = (1 << 63) // 10**9 - 1  # as nanoseconds in 64 bits
 
-_Counted: TypeAlias = tuple[ArrowObject, int]  # a batch and its size in bytes
+type _Counted = tuple[ArrowObject, int]  # a batch and its size in bytes
 
 
 def import_arrow(name: str, module: str) -> tuple[ArrowObject, ArrowObject]:

@@ -13,7 +13,7 @@ from datetime import date
 from decimal import Decimal
 from enum import Enum, auto
 from importlib import import_module
-from typing import Any, NoReturn, TypeAlias, cast
+from typing import Any, NoReturn, cast
 from uuid import UUID
 
 from glasslog_artifacts.datasets.canonical_json import (
@@ -42,8 +42,8 @@ _TEXTS = ("string", "large_string", "string_view")
 _LISTS = ("list", "large_list", "fixed_size_list")
 _VIEWS = ("list_view", "large_list_view")
 
-ArrowObject: TypeAlias = Any  # pyarrow has no types
-Convert: TypeAlias = Callable[[Any], Json]
+type ArrowObject = Any  # pyarrow has no types
+type Convert = Callable[[Any], Json]
 
 
 class _Form(Enum):

@@ -8,12 +8,12 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog_artifacts.datasets.readers.magic_bytes import HEAD_BYTES, is_text
 from glasslog_artifacts.datasets.record_digests import TEXT_BYTES_MAX, Meaning
 
-ContentKind: TypeAlias = Literal["text", "media", "document", "structured", "tokens", "collection", "binary", "float32"]
+type ContentKind = Literal["text", "media", "document", "structured", "tokens", "collection", "binary", "float32"]
 
 SAMPLE_RECORDS = 64  # per file, whose lines or column values are assumed to be similar
 

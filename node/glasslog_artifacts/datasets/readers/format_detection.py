@@ -10,7 +10,7 @@ import re
 from codecs import BOM_UTF8
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeAlias, cast
+from typing import TYPE_CHECKING, cast
 
 from glasslog_artifacts.datasets.options import (
     BY_SUFFIX,
@@ -57,7 +57,7 @@ _BY_SUFFIX_V1: Mapping[str, RecordFormat] = {
     if form != "arrow"  # read from version 2 on
 }
 _SUFFIXES_V1 = {suffix for suffixes in SUFFIXES.values() for suffix in suffixes}
-Forms: TypeAlias = dict[str, RecordFormat | None]
+Forms = dict[str, RecordFormat | None]
 
 RECORD_FORMS: Mapping[RecordFormat, str] = {
     "files": "file:bytes",
@@ -348,7 +348,7 @@ class _Planner:
                 if not (is_text(head) and head.removeprefix(BOM_UTF8).startswith(b"{")):
                     return None
                 head = head if head.count(b"\n") > 1 else stream.peek(RECORD_BYTES_MAX)
-        except (OSError, OperatingError):
+        except OSError, OperatingError:
             return named  # the reader will report the error
         return "json" if holds_values(head.decode("utf-8-sig", "replace"), objects=True) else None
 
@@ -411,7 +411,7 @@ def _read_state(source: SourceFile, opener: Opener) -> list[str] | None:
     try:
         with opener(source) as stream:
             read: object = json.loads(ByteStream(iter(stream.read, b"")).read(_STATE_BYTES_MAX))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     state = cast("dict[str, object]", read) if isinstance(read, dict) else {}
     files = state.get("_data_files")

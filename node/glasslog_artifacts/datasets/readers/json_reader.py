@@ -264,7 +264,7 @@ def _read_beginning(source: SourceFile, opener: Opener, version: int) -> str:
             stream = expand(source.name, find_compression(source.name, reading.head, version), reading)
             text = read_utf8(source.name, stream, ReadOptions(), ReaderNotes())
             return text.peek(TEXT_HEAD_BYTES).decode(errors="replace")
-    except (OSError, OperatingError):
+    except OSError, OperatingError:
         return ""  # the reader will report the error
 
 

@@ -19,7 +19,7 @@ from functools import partial
 from hashlib import md5, sha256
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, NoReturn, Protocol, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, NoReturn, Protocol, cast
 
 from glasslog_artifacts.datasets.readers.file_roles import is_leftover
 from glasslog_artifacts.datasets.readers.magic_bytes import HEAD_BYTES, identify_error_page, identify_format, is_text
@@ -52,7 +52,7 @@ _MAGIC = {
     ".xz": re.compile(rb"\xfd7zXZ\0"),
 }
 
-Buffer: TypeAlias = bytes | memoryview
+type Buffer = bytes | memoryview
 
 
 class ByteSource(Protocol):
@@ -65,7 +65,7 @@ class ByteSource(Protocol):
         ...
 
 
-_Step: TypeAlias = Callable[[Any, Buffer], tuple[bytes, Buffer]]  # returns the output and the unconsumed input
+type _Step = Callable[[Any, Buffer], tuple[bytes, Buffer]]  # returns the output and the unconsumed input
 
 
 def detect_compression(head: bytes) -> str | None:
@@ -84,7 +84,7 @@ def inflate(name: str, reading: ByteSource) -> Iterator[bytes]:
 
 def unpack_zstd(name: str, reading: ByteSource) -> Iterator[bytes]:
     """Decompress zstd; raises as ``inflate``."""
-    options = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
+    options: dict[int, int] = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
     return _unpack(name, "zstd", reading, lambda: zstd.ZstdDecompressor(options=options), _take_all, padding=b"")
 
 
@@ -161,7 +161,7 @@ EXPANSION_FREE_BYTES = 64 << 20
 _PACKED = {*SHORT_TARS, *UNPACKERS}
 _OTHER_PACKED = (".zstd", ".gzip", ".bgz", ".bzip2", ".bz")  # known since reading version 3
 
-OnRead: TypeAlias = Callable[[int], None]
+type OnRead = Callable[[int], None]
 
 
 class SourceFile(NamedTuple):
@@ -184,7 +184,7 @@ class InputFile(ByteSource, Protocol):
         ...
 
 
-Opener: TypeAlias = Callable[[SourceFile], AbstractContextManager[InputFile]]  # to inspect a file before it is read
+type Opener = Callable[[SourceFile], AbstractContextManager[InputFile]]  # to inspect a file before it is read
 
 
 class HashingReader:
@@ -325,7 +325,7 @@ def _resolve(roots: Sequence[Path], name: str, place: Path) -> Path | None:
     _check_name(name)
     try:
         return _follow(place, *roots)
-    except (OperatingError, OSError):
+    except OperatingError, OSError:
         if is_leftover(name):  # editor locks are dangling links, and Git keeps a socket
             return None
         raise

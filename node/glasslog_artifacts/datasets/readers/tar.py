@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import chain
-from typing import NoReturn, TypeVar, cast
+from typing import NoReturn, cast
 from zlib import adler32
 
 from glasslog_artifacts.datasets.chunks import Chunk, ParsedChunk
@@ -46,8 +46,6 @@ _LEFT = "holds files that a tool left there, or that WebDataset skips: they are 
 _HAS_ROWS = "holds table files, each read as one part of a sample; unpack it to have the rows as records"
 _META = re.compile(r"__[^/]*__(?:$|/)")
 _ROWS = re.compile(r"\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z0-9]{2,4})?$", re.IGNORECASE)
-
-T = TypeVar("T")
 
 
 class TarReader:
@@ -220,7 +218,7 @@ def read_samples(name: str, stream: ByteStream, options: ReadOptions, notes: Rea
     return group_into_chunks(name, stream, samples, lambda items: SamplesChunk(name, items, options.texts))
 
 
-def group_into_chunks(
+def group_into_chunks[T](
     name: str, stream: ByteStream, found: Iterator[T | Record], make: Callable[[list[T]], Chunk]
 ) -> Iterator[Chunk]:
     """Group small items into chunks with ``make``; an already parsed record becomes a chunk of its own."""
@@ -235,7 +233,7 @@ def group_into_chunks(
                     continue
                 yield make(pending)
             pending, start = [], stream.size
-    except (OperatingError, OSError):
+    except OperatingError, OSError:
         if pending:
             yield make(pending)  # an error in these must be reported first
         raise

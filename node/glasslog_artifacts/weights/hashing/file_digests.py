@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from hashlib import sha256
 from threading import Event, Lock
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple
 
 from blake3 import blake3
 
@@ -26,13 +26,13 @@ from glasslog_artifacts.weights.readers.tensor_layout import ByteRun
 from glasslog_host.processor_count import count_processors
 
 BATCH_FILES = 256  # a model with fewer files gains nothing from batching
-Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
+type Digest = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
 WINDOW_BYTES = 512 << 10  # stays in one core's cache while all digests read it
 _THREADS_MAX = 4  # of one BLAKE3 digest, which is then faster than reading
 _SHARED_WINDOWS = 8  # less data is not worth another thread
-Sink: TypeAlias = Callable[[memoryview], object]  # receives a file's bytes in order
+type Sink = Callable[[memoryview], object]  # receives a file's bytes in order
 
 
 def hash_small_files(

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from blake3 import blake3
 
@@ -53,9 +53,9 @@ CONTENT_RATIO_MAX = 8  # plus this multiple of the file's size
 _WORKERS_MAX = 8
 _SMALL_OBJECT_BYTES = 4 << 20
 
-HashedFiles: TypeAlias = dict[str, dict[int, HashedFile]]
+type HashedFiles = dict[str, dict[int, HashedFile]]
 """The files that have been read so far, by name and then by reading version."""
-_Beside: TypeAlias = set[tuple[str, FileKey]]  # the sibling files that were read, with their state at that time
+type _Beside = set[tuple[str, FileKey]]  # the sibling files that were read, with their state at that time
 
 
 class _StoppedError(Exception):

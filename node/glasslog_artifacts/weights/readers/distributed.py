@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from math import prod
-from typing import Any, NamedTuple, NoReturn, TypeAlias
+from typing import Any, NamedTuple, NoReturn
 
 from glasslog_artifacts.weights.readers.cursor import Cursor
 from glasslog_artifacts.weights.readers.random_access import Opener, Window
@@ -53,7 +53,7 @@ _BAD = "WEIGHTS-34"
 RANK_METADATA = re.compile(r"(?P<folder>(?:.*/)?)__(?P<rank>0|[1-9][0-9]{0,8})\.metadata", re.DOTALL)
 
 # The file, byte range and encoding of each chunk, by its tensor's key and its offsets.
-_Stored: TypeAlias = dict[tuple[str, tuple[int, ...]], tuple[str, int, int, str]]
+type _Stored = dict[tuple[str, tuple[int, ...]], tuple[str, int, int, str]]
 
 
 class _Listing(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from glasslog_host.errors import OperatingError
 
@@ -22,7 +22,7 @@ class Window(Protocol):
         ...
 
 
-Opener: TypeAlias = Callable[[str], AbstractContextManager[Window]]  # opens a file of the same model by its name
+type Opener = Callable[[str], AbstractContextManager[Window]]  # opens a file of the same model by its name
 
 
 class MemoryWindow:

@@ -12,7 +12,7 @@ import struct
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeAlias, TypeGuard
+from typing import Any, Final, TypeGuard
 
 from glasslog_artifacts.weights.readers.cursor import Cursor
 from glasslog_artifacts.weights.readers.value_types import is_list
@@ -26,7 +26,7 @@ _LINE_BYTES_MAX = 4_096
 _KEY_MAX = 1 << 60  # smaller integers have distinct hashes
 _MARK: Final = object()
 
-Value: TypeAlias = Any  # None, bool, int, float, str, bytes, tuple, list, dict, Blob, Global, Made, Persistent
+type Value = Any  # None, bool, int, float, str, bytes, tuple, list, dict, Blob, Global, Made, Persistent
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from itertools import pairwise
 from math import prod
-from typing import TypeAlias, cast
+from typing import cast
 
 from blake3 import blake3
 
@@ -27,7 +27,7 @@ SIDE_BY_SIDE_MAX = 256  # chunks that share a row; each keeps a file open while 
 _BAD = "WEIGHTS-34"
 
 # The read order of a tensor: steps of (element count, chunk) or (repeat count, nested plan).
-_Plan: TypeAlias = "list[tuple[int, ShardChunk | _Plan]]"
+type _Plan = list[tuple[int, ShardChunk | _Plan]]
 
 
 def is_in_safetensors(chunk: ShardChunk, dtype: str) -> bool:

@@ -11,7 +11,7 @@ from enum import Enum
 from itertools import accumulate
 from math import prod
 from pathlib import PurePosixPath
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog_artifacts.weights.readers.dtypes import BITS
 from glasslog_host.errors import OperatingError, refuse
@@ -25,7 +25,7 @@ WEIGHTS, AVERAGES = "glasslog.weights", "glasslog.averages"
 BOOKKEEPING = "glasslog.bookkeeping"  # for display: the tensors that were taken for training state
 DISTRIBUTED = "pytorch-distributed"
 
-ByteRun: TypeAlias = tuple[int, int]  # bytes [begin, end) of a file
+type ByteRun = tuple[int, int]  # bytes [begin, end) of a file
 
 
 class Owner(Enum):
@@ -147,7 +147,7 @@ class ChunkedBytes:
         return prod(self.shape) * BITS[self.dtype] // 8
 
 
-TensorBytes: TypeAlias = Span | StridedBytes | DeflatedBytes | Varints | ScatteredBytes | ChunkedBytes
+type TensorBytes = Span | StridedBytes | DeflatedBytes | Varints | ScatteredBytes | ChunkedBytes
 
 
 class Hints(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import cached_property
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.claims import Claims
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
@@ -17,7 +17,7 @@ from glasslog.predicates.examiner_results import FINGERPRINT_TEST, Finding, Grad
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog_lab.detection.fingerprint.attestations import METHOD, LoggedFingerprint
 
-Unreliable: TypeAlias = Literal["late", "third-party"]
+type Unreliable = Literal["late", "third-party"]
 _EXAMINER = "the examiner"  # no author can have this name
 
 

@@ -64,9 +64,9 @@ class MatrixSigns:
         """Return the best z-score between two matrices' sign bits, also trying the transpose."""
         found = list[float]()
         if (self.rows, self.columns) == (other.rows, other.columns):
-            found += map(compare_signs, self.signs, other.signs)
+            found += map(compare_signs, self.signs, other.signs, strict=False)
         if (self.rows, self.columns) == (other.columns, other.rows):
-            found += map(compare_signs, self.signs, other.signs[::-1])
+            found += map(compare_signs, self.signs, other.signs[::-1], strict=False)
         return max(found, default=0.0)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from typing import TypeAlias
 
 from glasslog.text.plurals import count_of
 from glasslog.text.sentences import say
@@ -14,7 +13,7 @@ from glasslog_lab.detection.fingerprint.findings import SearchedLog, count_undec
 from glasslog_lab.detection.fingerprint.matrix_comparison import SearchSummary
 from glasslog_lab.detection.fingerprint.model_matching import ModelMatch
 
-Row: TypeAlias = tuple[str, str]
+type Row = tuple[str, str]
 """A label and its text."""
 
 # Each completes "some matrices match these models, but".

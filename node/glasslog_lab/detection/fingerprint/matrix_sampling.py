@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import prod
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import numpy as np
 
@@ -18,8 +18,6 @@ from glasslog_artifacts.weights.model_files import Progress
 from glasslog_artifacts.weights.readers.tensor_layout import TensorBytes, TensorLocation
 from glasslog_artifacts.weights.unread_weights import list_packed
 from glasslog_lab.detection.fingerprint.simhash import SIDE_MAX, choose
-
-T = TypeVar("T")
 
 SIDE_MIN = 16
 ELEMENTS_MIN = 2_048
@@ -153,7 +151,7 @@ def read_packed(takers: Mapping[Matrix, Callable[[int, Array], object]], measure
                 sink(memoryview(rows).cast("B"))
 
 
-def spread(listed: Sequence[T], count: int, size: Callable[[T], int]) -> list[T]:
+def spread[T](listed: Sequence[T], count: int, size: Callable[[T], int]) -> list[T]:
     """Return the ``count`` largest items in their original order, spreading ties evenly over the list."""
     if len(listed) <= count:
         return list(listed)

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from math import ceil
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import numpy as np
 
@@ -37,14 +37,14 @@ from glasslog_lab.detection.fingerprint.unlearned_matrix_filter import name_form
 LINKED_SHARE = 0.1
 PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody can log any number of them
 RELATIVES_MAX = 4  # the oldest matching fingerprints, with which sign bits are compared beyond the limit on the work
-Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
-Reason: TypeAlias = Literal[
+type Outcome = Literal["linked", "not-linked", "inconclusive"]
+type Reason = Literal[
     "formula", "older", "public", "unseen", "double", "start", "screened", "base", "unmeasured-base", "unreliable"
 ]
 SEED_BITS_MIN = 40  # a random 64-bit seed is shorter only once in 16 million
 SEEDS_USUAL = frozenset({67280421310721})  # the default seed of torch.Generator
 
-ProgressFactory: TypeAlias = Callable[[Path | Location], AbstractContextManager[Progress]]
+type ProgressFactory = Callable[[Path | Location], AbstractContextManager[Progress]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +152,7 @@ class LocalModels:
     committed: Collection[tuple[str, bytes]]
 
 
-Shared: TypeAlias = Mapping[int, Collection[tuple[int, int]]]  # as SharedMatrices.find returns it
+type Shared = Mapping[int, Collection[tuple[int, int]]]  # as SharedMatrices.find returns it
 
 
 class ModelMatcher:

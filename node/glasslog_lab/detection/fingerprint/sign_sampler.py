@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TypeAlias
 
 from glasslog_artifacts.weights.dequantize import Array
 from glasslog_artifacts.weights.readers.tensor_layout import TensorBytes
@@ -12,7 +11,7 @@ from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, Sam
 from glasslog_lab.detection.fingerprint.simhash import count_signs, read_signs
 from glasslog_lab.detection.fingerprint.unlearned_matrix_filter import name_formula
 
-Signs: TypeAlias = tuple[Array, Array]  # of the sampled rows, and of the sampled columns
+type Signs = tuple[Array, Array]  # of the sampled rows, and of the sampled columns
 
 
 def compute_signs(sample: Sample, dimensions: int, epoch: str) -> Signs:

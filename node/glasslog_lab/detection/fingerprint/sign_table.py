@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
-from typing import TypeAlias, overload
+from typing import overload
 
 import numpy as np
 
@@ -19,7 +19,7 @@ SCREENED = 4.0
 """The excess of equal or unequal bits, in standard deviations, from which a screened pair is tested in place."""
 _SCANNED, _TESTED = 512, 32  # sides at a time, so that they stay in the processor's cache
 
-Side: TypeAlias = tuple[int, int, int, bytes]  # the number of vectors, their length, their bits, the sample as in F11
+type Side = tuple[int, int, int, bytes]  # the number of vectors, their length, their bits, the sample as in F11
 
 
 class PackedMatrices(Sequence[MatrixSigns]):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeAlias, cast
+from typing import cast
 
 from glasslog.claims import Claims
 from glasslog.claims.index.typed_attestation import Claim
@@ -20,7 +20,7 @@ from glasslog_lab.detection.fingerprint.attestations import LoggedFingerprint
 from glasslog_lab.detection.fingerprint.closest import Family
 from glasslog_lab.detection.fingerprint.closest_report import name_model
 
-Withdrawals: TypeAlias = Sequence[Claim[Withdrawal]]
+type Withdrawals = Sequence[Claim[Withdrawal]]
 
 _MODELS_SHOWN = 10  # the rest are counted
 

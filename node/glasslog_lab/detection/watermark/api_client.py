@@ -16,7 +16,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from threading import Event, Lock
-from typing import Any, NamedTuple, NoReturn, TypeAlias
+from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
 import tenacity
@@ -33,7 +33,7 @@ from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab.detection.watermark.plan_settings import OWNER_WEIGHTING, Settings
 
-Request: TypeAlias = Mapping[str, Any]
+type Request = Mapping[str, Any]
 
 ANSWER_BYTES_MAX = 64 << 20
 SAMPLES_MAX = 4  # outputs requested for one prompt in one run
@@ -170,7 +170,7 @@ def find_model(client: ConnectionPool, url: str, token: str | None) -> str:
     address = find_route(url, "models")
     try:
         return str(_request(client, address, token)["data"][0]["id"])
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         refuse("COINS-23", f"{mask_credentials(address)} lists no model")
 
 
@@ -203,7 +203,7 @@ def _request(client: ConnectionPool, address: str, token: str | None, body: Requ
         try:  # the outputs file is strict JSON in UTF-8: no infinities, no unpaired surrogates
             value = json.loads(text, parse_constant=lambda _name: None)
             value = json.loads(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise _FailedError("COINS-23", f"the response from {shown} is not JSON: {quote(text[:60])}") from None
         match value:  # gateways send status 200 first, and the real status in the body
             case {"error": {"code": int(code)}} if 400 <= code < 600:

@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeAlias, cast
+from typing import cast
 
 from glasslog_artifacts.datasets.canonical_json import Json, Literal
 from glasslog_artifacts.datasets.options import CsvOptions, ReaderNotes, ReadOptions
@@ -18,7 +18,7 @@ from glasslog_artifacts.files.locations import Location
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 
-Row: TypeAlias = Mapping[str, Json]
+type Row = Mapping[str, Json]
 
 
 @dataclass(frozen=True, slots=True)

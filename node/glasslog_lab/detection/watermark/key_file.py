@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any, Literal, Self, TypeAlias, get_args
+from typing import Any, Literal, Self, get_args
 
 from glasslog.detection.watermark.g_value_scoring import LAYERS_MAX
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import write_private
 from glasslog_lab.sealing.vault import read_private
 
-Use: TypeAlias = Literal["text", "labels", "dataset"]
+Use = Literal["text", "labels", "dataset"]
 _FORMAT_FIELD = "glasslog-coins-key"
 _BYTES_MAX = 65_536
 _NEXT = "name the key file that `glasslog watermark init` wrote"
@@ -75,7 +75,7 @@ class ServingKey:
             del value[_FORMAT_FIELD]
             value |= {"key": bytes.fromhex(value["key"]), "coins": bytes.fromhex(value["coins"])}
             found = cls(**value)
-        except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        except ValueError, KeyError, TypeError, AttributeError, RecursionError:
             found = None
         if found is None or not found.is_valid:
             refuse("COINS-10", f"{path} is not a watermark key file", _NEXT)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, NoReturn, Self, TypeAlias
+from typing import Any, NoReturn, Self
 from weakref import WeakSet
 
 import numpy as np
@@ -33,7 +33,7 @@ from glasslog_lab.detection.watermark.pair_scores import Passage, RankedScores, 
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer
 
-Torch: TypeAlias = Any  # torch and transformers are optional
+type Torch = Any  # torch and transformers are optional
 
 SCORES_BYTES = 256 << 20  # logits of one forward pass
 _ON_GPU = 4  # multiplier of SCORES_BYTES on a GPU
@@ -236,7 +236,7 @@ def _require_memory(name: str, source: str) -> None:
         config = transformers.AutoConfig.from_pretrained(source, trust_remote_code=False)
         with torch.device("meta"):
             outline = transformers.AutoModelForCausalLM.from_config(config, trust_remote_code=False)
-    except (OSError, ValueError, ImportError, RuntimeError, KeyError, AttributeError):
+    except OSError, ValueError, ImportError, RuntimeError, KeyError, AttributeError:
         return  # loading will report any real error
     if getattr(config, "quantization_config", None):
         return  # its size in memory depends on the quantizer
@@ -314,7 +314,7 @@ def _read_chunks(name: str, place: Place, on_read: Progress) -> Iterator[bytes]:
 def _load_tokenizer(name: str, source: str) -> Torch:
     try:
         found = _import("transformers", name).AutoTokenizer.from_pretrained(source)
-    except (OSError, ValueError, ImportError, RuntimeError, KeyError):
+    except OSError, ValueError, ImportError, RuntimeError, KeyError:
         found = ()
     if len(found) < 3:
         step = "copy the tokenizer's files into its folder: tokenizer.json and tokenizer_config.json"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Self, TypeAlias, cast
+from typing import Any, Self, cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -15,7 +15,7 @@ from glasslog.detection.watermark.g_value_scoring import derive_g_values
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 
-Array: TypeAlias = Any  # a NumPy array or torch tensor; only operations common to both are used
+type Array = Any  # a NumPy array or torch tensor; only operations common to both are used
 
 ROWS_KEPT = 4_096  # cached rows of g-values: 0.5 GB for a vocabulary of 131,072
 LEAST = 0.001  # relative to the top probability; rarer tokens are implausible and must not be boosted

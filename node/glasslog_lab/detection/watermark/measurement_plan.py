@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, NamedTuple, NoReturn, TypeVar, cast
+from typing import Any, NamedTuple, NoReturn, cast
 
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
@@ -32,7 +32,6 @@ TOKENIZER, SETTINGS = "tokenizer.json", "plan.toml"
 PROBABILITIES = "probabilities.safetensors"
 FILE_BYTES_MAX = 256 << 20
 
-T = TypeVar("T")
 _SPACE = re.compile("[ \t\n]*")
 _FILES = {"texts": TEXTS, "prompts": PROMPTS, "inputs": INPUTS, "tokenizer": TOKENIZER, "probabilities": PROBABILITIES}
 _SETTINGS = ("window", "layers", "weighting", "skipped", "kept", "places", "length", "temperature")
@@ -137,7 +136,7 @@ def _list_names(folder: Path) -> set[str]:
     return names
 
 
-def _read_lines(path: Path, data: bytes | None, take: Callable[[Any], T]) -> tuple[T, ...]:
+def _read_lines[T](path: Path, data: bytes | None, take: Callable[[Any], T]) -> tuple[T, ...]:
     """Parse a file of JSON Lines or one JSON array, converting each value with ``take``."""
     if data is None:
         return ()
@@ -284,7 +283,7 @@ def _check_tokenizer(path: Path, data: bytes) -> None:
     try:
         value: Any = json.loads(data.decode())
         is_valid = isinstance(value["model"], dict)
-    except (ValueError, RecursionError, TypeError, LookupError):
+    except ValueError, RecursionError, TypeError, LookupError:
         is_valid = False
     if not is_valid:
         step = "copy the file again unchanged; `save_pretrained` of transformers writes one"

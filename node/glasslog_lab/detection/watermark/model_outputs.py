@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, NoReturn, TypeAlias, get_args
+from typing import Any, Literal, NamedTuple, NoReturn, get_args
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -28,7 +28,7 @@ _FILTERED = ("content_filter", "refusal")
 _INTERRUPTED = ("error", "abort", "insufficient_system_resource")
 _OUT_OF_TOKENS = ("length", "model_length", "max_tokens")
 
-Problem: TypeAlias = Literal["refused", "empty", "truncated", "failed"]
+Problem = Literal["refused", "empty", "truncated", "failed"]
 
 
 class TopLogprobs(NamedTuple):

@@ -7,15 +7,15 @@ of previous token and candidate. The test later correlates these sums with a key
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 from numpy.typing import NDArray
 
 from glasslog.detection.watermark.token_pair_score_table import LARGEST, Table
 
-Tokens: TypeAlias = NDArray[np.int64]
-Scores: TypeAlias = NDArray[np.float64]
+type Tokens = NDArray[np.int64]
+type Scores = NDArray[np.float64]
 
 PAIRS_MAX = 40_000_000  # per table: 480 MB, and the same again for the test texts
 _PENDING = 1 << 22

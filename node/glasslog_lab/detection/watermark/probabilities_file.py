@@ -69,7 +69,7 @@ def check_prepared(plan: Plan) -> str:
     try:
         metadata = json.loads(json.loads(header)["__metadata__"][_METADATA])
         version, model = metadata["version"], str(metadata["model"])
-    except (ValueError, RecursionError, TypeError, LookupError):
+    except ValueError, RecursionError, TypeError, LookupError:
         _refuse_file(plan, "is damaged, or was not written by `glasslog watermark init`")
     if version != 1:
         refuse("COINS-10", f"{plan.folder / PROBABILITIES} was written by a later release", "upgrade glasslog")

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 from statistics import fmean
-from typing import Any, Protocol, TypeAlias, cast
+from typing import Any, Protocol, cast
 from unicodedata import normalize
 
 from glasslog.detection.watermark.g_value_scoring import correlate
@@ -72,7 +72,7 @@ class EvaluatedModel(Protocol):
         ...
 
 
-OnRound: TypeAlias = Callable[[int, int], object]  # receives rounds done and total rounds
+type OnRound = Callable[[int, int], object]  # receives rounds done and total rounds
 
 
 @dataclass(frozen=True, slots=True)

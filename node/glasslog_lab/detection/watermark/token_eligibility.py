@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any, Self, TypeAlias
+from typing import Any, Self
 from unicodedata import category
 
-Tokenizer: TypeAlias = Any  # transformers is optional
+type Tokenizer = Any  # transformers is optional
 
 _FENCES = ("```", "~~~")
 _NO_PROSE = ("``", "~~~", ">", "|", "<")  # line prefixes of code fences, block quotes, tables and markup

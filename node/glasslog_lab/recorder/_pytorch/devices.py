@@ -303,7 +303,7 @@ def _find_free_memory() -> int:
     """Return the bytes available to this machine and container; a quarter of all memory where that is not reported."""
     try:
         free = 1024 * _read_field(Path("/proc/meminfo"), "MemAvailable:")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         free = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 4
     for folder, limit, used, reclaimable in _CGROUP_FILES:
         with suppress(OSError, ValueError):  # no container, or no limit

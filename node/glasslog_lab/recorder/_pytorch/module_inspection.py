@@ -98,8 +98,8 @@ def skip_in_compiler(hook: Callable[..., None]) -> Callable[..., None]:
 
 def outside_compiler(hook: Callable[..., None]) -> Callable[..., None]:
     """Wrap a hook so that it always runs, and ``torch.compile`` never traces it. This ends the graph at its call."""
-    disable: Callable[[Callable[..., None]], Callable[..., None]]
-    disable = import_module("torch")._disable_dynamo  # noqa: SLF001  the public one imports the compiler at once
+    torch = import_module("torch")
+    disable: Callable[[Callable[..., None]], Callable[..., None]] = torch._disable_dynamo  # noqa: SLF001  the public one imports the compiler at once
 
     def run(*called: Any) -> None:  # torch keeps its wrapper on this object, which a bound method does not allow
         hook(*called)

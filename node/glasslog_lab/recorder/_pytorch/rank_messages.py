@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import timedelta
 from functools import cached_property
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from glasslog.encoding import codec
 
@@ -22,7 +22,6 @@ WAIT_SECONDS = 5.0
 _JOIN_SECONDS = 2.0  # a rank that has no status by then probably runs without the recorder
 _KEPT = 32  # a rank's newest messages and heads; rank 0 cannot use older ones
 _WRITE_BYTES = 1 << 22  # the store refuses writes above 8 MiB
-_T = TypeVar("_T")
 
 
 class LostError(Exception):
@@ -159,17 +158,17 @@ class Mailbox:
             for key in keys:
                 self._store.delete_key(key)
 
-    def _collect(
+    def _collect[T](
         self,
         what: str,
-        look: Callable[[int, Status | None], _T | None],
+        look: Callable[[int, Status | None], T | None],
         progress: Callable[[Status], object],
         deadline: float,
         *,
         patient: bool = False,
-    ) -> list[_T]:
+    ) -> list[T]:
         """Wait until ``look`` finds something for each rank, but not for one that has stood still since it was late."""
-        found = list[_T]()
+        found = list[T]()
         for rank in self._others:
             for _ in pause():
                 now, status = time.monotonic(), self._read_status(rank)

@@ -162,7 +162,7 @@ class SavedForms:
         torch: Any = import_module("torch")
         try:
             dtype, places = convert(torch.empty(0, dtype=torch.float32)).dtype, set(map(locate, module.parameters()))
-        except (RuntimeError, AttributeError, TypeError):  # a conversion or a model of special tensors
+        except RuntimeError, AttributeError, TypeError:  # a conversion or a model of special tensors
             return
 
         def hash_if_affected(training: Training, forms: _Forms) -> None:

@@ -133,7 +133,7 @@ def can_share(model: Any) -> bool:
         if find_sharding(model) in (ZERO_3, MODEL_PARALLEL, PIPELINE, INTERLEAVED):
             return False
         return all(locate(value) is not None for value in read_sharded(model).values())
-    except (AttributeError, KeyError, TypeError, ValueError):  # another version of FSDP's private attributes
+    except AttributeError, KeyError, TypeError, ValueError:  # another version of FSDP's private attributes
         return False
 
 

@@ -10,13 +10,13 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 from glasslog_lab.recorder._pytorch.module_inspection import find_ids, list_parameters
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
 from glasslog_lab.recorder.digests import State
 
-_Value: TypeAlias = float | Callable[[], float | None]
+type _Value = float | Callable[[], float | None]
 _PATTERNS_MAX = 16  # a script may create new optimizers all the time
 
 

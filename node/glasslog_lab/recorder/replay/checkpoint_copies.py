@@ -139,7 +139,7 @@ class CheckpointCopies:
         try:
             has_sizes = all((folder / name).stat().st_size == file.size for name, file in smallest_first)
             return has_sizes and all(self._hash(folder / name) == file for name, file in smallest_first)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
 
     def _locate(self, folder: Path, files: Mapping[str, FileDigest]) -> tuple[str, str]:

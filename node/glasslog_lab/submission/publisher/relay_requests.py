@@ -93,7 +93,7 @@ class RelayRequests(NodeConnection):
         try:
             status = {item["name"]: item["status"] for item in record["names"]}.get(self.publisher.name)
             expected = {item["key"]: item["next"] for item in record["keys"]}.get(encode_key(key))
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise unexpected_response(self.name, 200) from None
         if expected is not None and (type(expected) is not int or expected < 0):
             raise unexpected_response(self.name, 200)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.publishers import KeySet
@@ -28,8 +28,7 @@ from glasslog_reader.lookup import Entry, Lookup, Progress, PublisherRecord
 
 CATCH_UP_SECONDS = 15.0  # how long the log may take to show what a relay has announced
 _SIZE = "log size"
-_Logged: TypeAlias = Mapping[tuple[bytes, int], Entry]  # by signing key and number
-_T = TypeVar("_T")
+type _Logged = Mapping[tuple[bytes, int], Entry]  # by signing key and number
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +139,7 @@ def read_standing(folder: PublisherFolder, journal: Journal, log: str, policy: P
     return standing
 
 
-def poll_log(read: Callable[[], _T], is_reached: Callable[[_T], bool]) -> _T:
+def poll_log[T](read: Callable[[], T], is_reached: Callable[[T], bool]) -> T:
     """Read the log until it shows what a relay has announced or ``CATCH_UP_SECONDS`` pass; return the last result."""
     deadline, pause = time.monotonic() + CATCH_UP_SECONDS, 0.1
     while not is_reached(found := read()) and time.monotonic() < deadline:

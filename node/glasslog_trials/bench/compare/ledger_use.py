@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 from statistics import median
-from typing import TypeVar
 
 import trio
 
@@ -35,17 +34,16 @@ _PROVED_LOG, _PROOFS = 50_000, 200
 _AUDITED_LOG = 30_000
 _RELEASE = "the release"
 
-_T = TypeVar("_T")
-_Measure = Callable[[BenchSettings, Fleet], Awaitable[_T]]
+type _Measure[T] = Callable[[BenchSettings, Fleet], Awaitable[T]]
 
 
-def measure_network(
-    take: _Measure[_T], setting: BenchSettings, installation: Installation, *, has_explorer: bool = False
-) -> _T:
+def measure_network[T](
+    take: _Measure[T], setting: BenchSettings, installation: Installation, *, has_explorer: bool = False
+) -> T:
     """Take a measurement on a new network of four validators."""
     testnet = create_network(setting.scratch, 4, has_explorer=has_explorer)
 
-    async def drive() -> _T:
+    async def drive() -> T:
         async with connected(testnet, installation) as fleet:
             return await take(setting, fleet)
 

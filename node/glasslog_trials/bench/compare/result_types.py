@@ -8,12 +8,9 @@ from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 from statistics import median
-from typing import TypeAlias, TypeVar
 
 from glasslog_trials.testnet_runner import Installation
 
-_First = TypeVar("_First")
-_Other = TypeVar("_Other")
 NO_RELEASE = "no release to compare with: name its `glasslog` with --against"
 FLAT = 1.25  # the ratio that still counts as flat or linear at ten times the size
 QUIET_PROCESSORS = 0.2  # tolerated mean background load, in CPUs, including the operating system
@@ -50,11 +47,11 @@ class BenchSettings:
         """Scale a size by this run's factor."""
         return max(least, round(count * self.scale))
 
-    def in_turn(
-        self, first: Callable[[], _First], other: Callable[[], _Other], times: int = 1
-    ) -> list[tuple[_First, _Other]]:
+    def in_turn[First, Other](
+        self, first: Callable[[], First], other: Callable[[], Other], times: int = 1
+    ) -> list[tuple[First, Other]]:
         """Measure pairs in the order A B, B A, A B, so that drift and leftover state affect both sides equally."""
-        pairs: list[tuple[_First, _Other]] = []
+        pairs: list[tuple[First, Other]] = []
         for number in range(self.pairs * times):
             if number % 2:
                 second = other()
@@ -108,7 +105,7 @@ class Unmeasured:
     failed: bool = False
 
 
-Outcome: TypeAlias = Pairs | Unmeasured
+type Outcome = Pairs | Unmeasured
 
 
 @dataclass(frozen=True, slots=True)

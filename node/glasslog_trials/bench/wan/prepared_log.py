@@ -131,7 +131,7 @@ def prepare_log(cache: Path, shape: LogShape) -> PreparedLog:
             shutil.rmtree(draft, ignore_errors=True)
     try:
         return PreparedLog(folder, **json.loads((folder / _SUMMARY).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         raise OperatingError("BENCH-02", f"{folder} is not a prepared log", "remove that folder") from None
 
 

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
-from typing import Any, TypeAlias
+from typing import Any
 
 import trio
 
@@ -123,7 +123,7 @@ class LatencyResult:
     goal_ms: float
 
 
-Result: TypeAlias = CatchUpResult | HeightsResult | AuditResult | LatencyResult
+type Result = CatchUpResult | HeightsResult | AuditResult | LatencyResult
 
 
 def plan_links(setup: Setup, round_trips_ms: Sequence[float]) -> Links:

@@ -8,14 +8,14 @@ from dataclasses import asdict, dataclass, field
 from hashlib import sha256
 from pathlib import Path
 from statistics import median
-from typing import Any, Literal, NamedTuple, Self, TypeAlias
+from typing import Any, Literal, NamedTuple, Self
 
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import read_small, write_atomically
 
-Part: TypeAlias = Literal["power", "null", "evasions"]
+type Part = Literal["power", "null", "evasions"]
 """The experiment's parts: detection power, the null distribution under wrong keys, and evasion attacks."""
 
 TEACHERS = 1, 2
@@ -113,7 +113,7 @@ class Results:
         try:
             value = json.loads(read_small(path, _FILE_BYTES_MAX))
             found = cls(path, value["about"], value["students"], value["wrong_keys"])
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except ValueError, KeyError, TypeError, RecursionError:
             refuse("BENCH-05", f"{path} is not a results file of this benchmark")
         if found.about != about:
             refuse("BENCH-05", f"{path} has results for other texts or sizes")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from importlib import import_module
-from typing import Any, Self, TypeAlias
+from typing import Any, Self
 
 import numpy as np
 
@@ -14,8 +14,8 @@ from glasslog_trials.calibration.watermark.training_text_loader import ROW, VOCA
 torch: Any = import_module("torch")  # optional: only calibration needs it
 functional: Any = import_module("torch.nn.functional")
 
-Tensor: TypeAlias = Any
-LogitsProcessor: TypeAlias = Callable[[Tensor, Tensor], Tensor]
+type Tensor = Any
+type LogitsProcessor = Callable[[Tensor, Tensor], Tensor]
 """A logits processor that takes the scores and the newly generated tokens."""
 
 WIDTH, HEADS, INNER = 64, 4, 256

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from importlib import import_module
 from itertools import islice
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -21,7 +21,7 @@ from glasslog_host.text_files import in_utf8
 
 tokenizers: Any = import_module("tokenizers")  # optional: only calibration needs it
 
-Rows: TypeAlias = NDArray[np.int64]
+type Rows = NDArray[np.int64]
 
 KINDS = "*.dict.dz", "*.txt", "*.txt.gz"  # dictd's .dz files are gzip
 VOCABULARY = 512

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import TypeAlias
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim
@@ -46,7 +45,7 @@ class RequirementResult:
     note: str = ""
 
 
-Check: TypeAlias = Callable[[Claims, Lineage], RequirementResult]
+type Check = Callable[[Claims, Lineage], RequirementResult]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +58,7 @@ class Requirement:
     check: Check
 
 
-Requirements: TypeAlias = Sequence[Requirement]
+type Requirements = Sequence[Requirement]
 
 
 def _answer(found: Iterable[Claim[Predicate]], missing: str = "") -> RequirementResult:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby, islice
-from typing import Literal, TypeAlias, cast
+from typing import Literal, cast
 
 from glasslog.claims.assessment.model_summary import (
     Dependent,
@@ -55,8 +55,8 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.text.quoting import add_version, truncate
 from glasslog.text.sentences import say
 
-Tone: TypeAlias = Literal["plain", "stated", "checked", "flagged", "missing"]
-_Found: TypeAlias = "Iterator[tuple[str, str, tuple[int, ...]]]"  # notices: kind, sentence and log indices
+type Tone = Literal["plain", "stated", "checked", "flagged", "missing"]
+type _Found = Iterator[tuple[str, str, tuple[int, ...]]]  # notices: kind, sentence and log indices
 
 _NAMED = 2  # names on a card; the rest are counted
 _NOTICES_MAX = 4  # of one kind

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeAlias, cast
+from typing import cast
 
 from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.typed_attestation import Claim
@@ -14,7 +14,7 @@ from glasslog.predicates.model import PinnedBase
 from glasslog.text.quoting import add_version, truncate
 from glasslog.text.sentences import say
 
-Source: TypeAlias = "Derivation | NamedSource"
+type Source = Derivation | NamedSource
 CITED = (Basis.ID, Basis.OWN)
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.claims.disputes.examiners import QUOTED, Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
@@ -34,7 +34,7 @@ from glasslog.predicates.release import Release
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
 
-Kind: TypeAlias = Literal["evidence", "diverged", "lead", "accounted", "gap", "common-base", "open", "declared", "none"]
+type Kind = Literal["evidence", "diverged", "lead", "accounted", "gap", "common-base", "open", "declared", "none"]
 POINTING: tuple[Kind, ...] = ("evidence", "diverged", "lead")
 
 
@@ -145,7 +145,7 @@ def _questions(replay: WeighedReplay) -> bool:
     return replay.outcome == "diverged" and replay.weight is not Weight.ELSEWHERE
 
 
-_Decision: TypeAlias = tuple[Kind, list[str], str | None]
+type _Decision = tuple[Kind, list[str], str | None]
 
 
 class _Writer:

@@ -9,7 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from glasslog.claims.disputes.examiners import QUOTED, Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
@@ -40,7 +40,7 @@ from glasslog.predicates.training import Seam
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
 
-Section: TypeAlias = Literal["order", "against", "for", "unchecked", "indecisive", "parties"]
+type Section = Literal["order", "against", "for", "unchecked", "indecisive", "parties"]
 SECTIONS: tuple[Section, ...] = ("order", "against", "for", "unchecked", "indecisive", "parties")
 _POINTS_MAX = 4  # by one author in one section, so that no author can displace the points of another
 _INDICES_MAX = 8

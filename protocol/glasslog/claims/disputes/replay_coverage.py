@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Literal, TypeAlias, cast
+from typing import Literal, cast
 
 from glasslog.claims.disputes.replay_weighing import WeighedReplay, covers
 from glasslog.claims.index.attestation_index import Claims
@@ -21,7 +21,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
 
-Shortfall: TypeAlias = Literal["partial", "inexact", "gap", "start", "end", "data"]
+type Shortfall = Literal["partial", "inexact", "gap", "start", "end", "data"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.claims.disputes.examiners import Weight, contests, is_on_side_of
 from glasslog.claims.index.attestation_index import Claims, cached
@@ -22,7 +22,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 
-Fault: TypeAlias = Literal["segment", "count", "beacon"]
+type Fault = Literal["segment", "count", "beacon"]
 
 
 class WeighedReplay:

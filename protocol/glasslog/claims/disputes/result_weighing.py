@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
@@ -37,7 +37,6 @@ from glasslog.predicates.training import TrainingRun
 if TYPE_CHECKING:
     from glasslog.claims.disputes.finding_weighing import WeighedFinding
 
-_R = TypeVar("_R", bound=Replay | GradedFinding | Finding)
 QUOTED_MAX = 4  # results about one work by each author who is no examiner
 PUBLISHERS_ACCUSATIONS_MAX = 16
 EARLIER_VERSIONS_MAX = 4  # whose adverse results a headline mentions
@@ -209,9 +208,11 @@ class _Weighing:
                     finding.weight = Weight.DECLARED
             yield finding
 
-    def _limit_quoted(self, results: Sequence[Claim[_R]], author: str) -> list[Claim[_R]]:
+    def _limit_quoted[R: Replay | GradedFinding | Finding](
+        self, results: Sequence[Claim[R]], author: str
+    ) -> list[Claim[R]]:
         """Keep every result that can count, and each other author's first ones, of which accusations come first."""
-        kept, quoted = list[Claim[_R]](), Counter[str]()
+        kept, quoted = list[Claim[R]](), Counter[str]()
         for result in sorted(results, key=lambda each: not _is_accusing(each.predicate)):
             if result.author != author and not self._claims.is_examiner(result):
                 quoted[result.author] += 1

@@ -14,7 +14,7 @@ from typing import cast
 
 from glasslog.bundle.builder import DatedReader, make_dated_bundle, make_publisher_bundle
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.typed_attestation import Claim, P, digest_of
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.watermark.key_commitment_proof import LOGGED_MAX, CaseEntry, VerifiedCase, find_plan_type
 from glasslog.detection.watermark.multiple_testing import LogCounts
@@ -102,7 +102,7 @@ def prove_entry(claims: Claims, reader: DatedReader, index: int) -> bytes:
     return make_publisher_bundle(reader, bundle, claim.credit.key_set_index, claim.credit.admission_index)
 
 
-def _list_copies(claims: Claims, predicate: type[P], statement: bytes | None) -> list[Claim[P]]:
+def _list_copies[P: Predicate](claims: Claims, predicate: type[P], statement: bytes | None) -> list[Claim[P]]:
     """Return the attestations with an id, or in the envelope with it: members' first, each kind in log order."""
     found = (claim for claim in claims.with_publishers.entries_of(statement) if isinstance(claim.predicate, predicate))
     return sorted(cast("Iterator[Claim[P]]", found), key=lambda claim: claim.credit is not None)

@@ -14,7 +14,7 @@ from dataclasses import fields
 from itertools import islice
 from math import inf
 from operator import attrgetter
-from typing import Any, NamedTuple, TypeAlias, cast
+from typing import Any, NamedTuple, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.claim_store import Digest
@@ -41,7 +41,7 @@ _COMPARED: Mapping[type[Predicate], Sequence[str]] = {
 _LABELS = ("name", "version", "description", "started", "ended")  # all other fields of the other types are compared
 _index_of = attrgetter("index")
 
-_Find: TypeAlias = Callable[..., Iterable[Claim[Any]]]
+type _Find = Callable[..., Iterable[Claim[Any]]]
 
 
 class LimitedClaims(Claims):

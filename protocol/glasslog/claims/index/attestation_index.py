@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import wraps
 from itertools import islice
-from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.index.attestation_reader import UNREADABLE_KEY, ClaimsReader, credit_relayed
@@ -28,7 +28,7 @@ from glasslog.claims.index.claim_store import (
     SearchingStore,
 )
 from glasslog.claims.index.result_cache import COSTLY_READS, ResultCache
-from glasslog.claims.index.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
+from glasslog.claims.index.typed_attestation import Attribution, Claim, list_mentions, read_claim, read_entry
 from glasslog.encoding.statement import Statement
 from glasslog.ledger.entry import Genesis
 from glasslog.ledger.independence import EpochLabels
@@ -51,8 +51,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Claims", "ClaimsReader", "cached"]
 
-_T = TypeVar("_T")
-_Arguments = TypeVarTuple("_Arguments")
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
 _CLAIMS_CACHED = 4_096
@@ -60,11 +58,13 @@ _CACHED_LEAF_BYTES_MAX = 4_096  # few larger leaves are cached: 60 kB decode to 
 _LARGE_CLAIMS_CACHED = 8
 
 
-def cached(compute: Callable[[Claims, *_Arguments], _T]) -> Callable[[Claims, *_Arguments], _T]:
+def cached[*Arguments, T](
+    compute: Callable[[Claims, *Arguments], T],
+) -> Callable[[Claims, *Arguments], T]:
     """Decorate a function of a view and of hashable arguments, to cache its costly results. Do not modify those."""
 
     @wraps(compute)
-    def recall(view: Claims, *arguments: *_Arguments) -> _T:
+    def recall(view: Claims, *arguments: *Arguments) -> T:
         return view.cache.get((compute, view.identity, arguments), compute, view, *arguments)
 
     return recall
@@ -422,7 +422,7 @@ class Claims(Listener):
         """The number of attestations of types that no custody rule checks."""
         return self.store.counts().others
 
-    def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
+    def every[P: Predicate](self, predicate: type[P]) -> Iterator[Claim[P]]:
         """Yield every attestation of one predicate type, in log order."""
         indices = heapq.merge(*map(self._list_every, predicate.type_uris()))
         return cast("Iterator[Claim[P]]", self._read_all(indices))
@@ -444,7 +444,7 @@ class Claims(Listener):
         """Return the attestation at a log index; None if it is another kind of entry, or outside this view."""
         return next(self._read_all([index]), None) if self.store.has(index) else None
 
-    def stated(self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
+    def stated[P: Predicate](self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
         """Return the first attestation with this id, if it has the given predicate type."""
         found = self.by_id(statement)
         return None if found is None or not isinstance(found.predicate, predicate) else cast("Claim[P]", found)
@@ -453,13 +453,15 @@ class Claims(Listener):
         """Return the attestations whose subject has this digest, in log order."""
         return self._find((algorithm, digest), (None,), is_subject=True)
 
-    def of(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
+    def of[P: Predicate](self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type whose subject has this digest."""
         if not isinstance(digest, bytes):
             return []
         return self._find((algorithm, digest), predicate.type_uris(), is_subject=True)
 
-    def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
+    def mentioning[P: Predicate](
+        self, predicate: type[P], algorithm: str, digest: bytes | str | None
+    ) -> list[Claim[P]]:
         """Return the attestations of one predicate type that refer to this digest, in log order."""
         if not isinstance(digest, bytes):
             return []
@@ -469,7 +471,7 @@ class Claims(Listener):
         """Return the attestations of any type that refer to this digest, in log order."""
         return self._find((algorithm, digest), (None,), is_subject=False)
 
-    def containing(self, predicate: type[P], digest: bytes) -> list[Claim[P]]:
+    def containing[P: Predicate](self, predicate: type[P], digest: bytes) -> list[Claim[P]]:
         """Return the attestations of one predicate type that have a digest in any field, and possibly others too."""
         if self._store.searches_index:
             return self.of(predicate, ANYWHERE_KEY, digest)

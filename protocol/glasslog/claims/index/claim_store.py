@@ -10,15 +10,15 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import product
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from glasslog.claims.index.typed_attestation import Attribution
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.registry import Table
 from glasslog.publishers.statements import PublisherEntry
 
-Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
-StoreQuery: TypeAlias = tuple[str, str, bytes, str | None]  # role, algorithm, digest, type
+type Digest = tuple[str, bytes]  # algorithm, value
+type StoreQuery = tuple[str, str, bytes, str | None]  # role, algorithm, digest, type
 WHOLE_LOG: StoreQuery = ("", "", b"", None)
 """The query of a result that any new entry may change."""
 RETRACTED_KEY = "retracted"

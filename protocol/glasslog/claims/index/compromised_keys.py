@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from hashlib import sha256
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.typed_attestation import Claim, P, digest_of
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.ledger.entry import Member
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Predicate
@@ -59,7 +59,7 @@ def is_reported(epochs: EpochHistory, member: Member, notices: Sequence[Claim[Co
     return False
 
 
-def find_enough_validators(epochs: EpochHistory, notices: Sequence[Claim[P]]) -> list[Claim[P]]:
+def find_enough_validators[P: Predicate](epochs: EpochHistory, notices: Sequence[Claim[P]]) -> list[Claim[P]]:
     """Return the first attestations of f + 1 validators of one epoch, of whom at least one is honest (T1).
 
     Other members are not counted, because nothing limits how many of them are dishonest. The epoch is that of the last

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
@@ -12,7 +10,7 @@ from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 
-AnyFinding: TypeAlias = Claim[GradedFinding | Finding]
+type AnyFinding = Claim[GradedFinding | Finding]
 WORK_DIGESTS = (TENSORS, RECORDS, "sha256")  # the last names a model without a content root, or an API by its outputs
 
 

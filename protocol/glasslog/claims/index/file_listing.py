@@ -10,14 +10,14 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.predicates.field_types import File
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 
-Algorithm: TypeAlias = Literal["sha256", "blake3"]
+type Algorithm = Literal["sha256", "blake3"]
 ALGORITHMS: tuple[Algorithm, ...] = ("sha256", "blake3")
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Hashable
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from glasslog.claims.index.claim_store import WHOLE_LOG, StoreQuery
 
-_T = TypeVar("_T")
 COSTLY_READS = 16  # a cheaper result is computed again, or kept only briefly
 _RECENT_MAX = 64  # of each kind, so that many results of one kind do not displace those of another
 _REPEATS_MAX = 4  # then a result is kept for good, because interleaved floods would defeat a cache of any fixed size
@@ -56,7 +55,7 @@ class ResultCache:
         for table in (self._recent, self._lasting, self._cheap, self._computed):
             table.clear()
 
-    def get(self, key: tuple[Hashable, ...], compute: Callable[..., _T], *arguments: object) -> _T:
+    def get[T](self, key: tuple[Hashable, ...], compute: Callable[..., T], *arguments: object) -> T:
         """Return the result with this key, computing it if necessary. A key begins with the kind of result."""
         if key in (recent := self._recent[key[0]]):
             recent.move_to_end(key)
@@ -65,7 +64,7 @@ class ResultCache:
             self.queries |= cached.queries
             self.overflows |= cached.overflows
             self.sources |= cached.sources
-            return cast("_T", cached.value)
+            return cast("T", cached.value)
         earlier_reads, outer = self.reads, (self.queries, self.overflows, self.sources)
         self.queries, self.overflows, self.sources = set(), set(), set()
         try:

@@ -11,14 +11,14 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import Seam, TrainingSegment
 from glasslog.text.plurals import count_of
 
-Segment: TypeAlias = Claim[TrainingSegment]
+type Segment = Claim[TrainingSegment]
 
 # The recorder's reasons for a gap that it found only after the steps that the gap covers (custody.md, C2 and C8).
 _COVERS_LAST_STEPS = re.compile(r", within the last ([0-9][0-9,]{0,24}) steps?$")

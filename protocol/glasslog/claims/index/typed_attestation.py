@@ -10,7 +10,7 @@ from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from hashlib import sha256
-from typing import Generic, NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 import cbor2
 
@@ -28,8 +28,6 @@ from glasslog.predicates.withdrawal import Key, list_keys, read_unreadable
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import unwrap
 
-P = TypeVar("P", bound=Predicate)
-P_co = TypeVar("P_co", bound=Predicate, covariant=True)
 TITLE_KEY = "title"
 
 
@@ -44,7 +42,7 @@ class Attribution(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Claim(Generic[P_co]):
+class Claim[P: Predicate]:
     """A logged attestation of one of glasslog's predicate types.
 
     ``number`` is the author's entry number. ``time`` is the time of its height, in milliseconds since 1970 (O4).
@@ -58,7 +56,7 @@ class Claim(Generic[P_co]):
     time: int
     id: bytes
     subjects: tuple[Subject, ...]
-    predicate: P_co
+    predicate: P
     credit: Credit | None = None
     envelope: bytes | None = None
     disowned_at: int | None = None

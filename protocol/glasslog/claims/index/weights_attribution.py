@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.root_commitments import group_commitments_by, only_dates
 from glasslog.claims.index.run_segments import find_runs, is_first_state
-from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import list_all_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -27,7 +27,6 @@ from glasslog.predicates.withdrawal import Withdrawal
 if TYPE_CHECKING:  # only a lineage with a run imports run_history, which keeps the trusted base of verify small
     from glasslog.claims.index.run_history import Predecessor
 
-Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
 ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}
 
 
@@ -43,12 +42,12 @@ class Basis(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Candidate(Generic[P_co]):
+class Candidate[P: Predicate]:
     """One author's attestations that a reference may point to. ``view`` is the log as it counts for the citer."""
 
     view: Claims
     digest: bytes
-    attestations: tuple[Claim[P_co], ...]
+    attestations: tuple[Claim[P], ...]
 
     @property
     def author(self) -> str:
@@ -57,7 +56,7 @@ class Candidate(Generic[P_co]):
 
 
 @dataclass(frozen=True, slots=True)
-class Resolution(Generic[P_co]):
+class Resolution[P: Predicate]:
     """The target of a reference. ``candidates`` has one entry for each possible author, in log order.
 
     ``binds`` is true if the author is unambiguous. Only then do that author's attestations count against the citing
@@ -66,17 +65,19 @@ class Resolution(Generic[P_co]):
 
     digest: bytes | None
     basis: Basis
-    candidates: tuple[Candidate[P_co], ...] = ()
+    candidates: tuple[Candidate[P], ...] = ()
     binds: bool = False
     pin: PinnedBase | None = None
 
     @property
-    def attestation(self) -> Claim[P_co] | None:
+    def attestation(self) -> Claim[P] | None:
         """The cited or matched attestation; None if there is none, or if the reference is ambiguous."""
         return self.candidates[0].attestations[0] if self.candidates and self.basis is not Basis.AMBIGUOUS else None
 
 
-def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
+def resolve[Work: Model | Dataset | TrainingRun](
+    claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object
+) -> Resolution[Work]:
     """Resolve a reference from the attestation ``by`` to a model, dataset or run (Q6).
 
     Other authors' attestations count only if logged before ``by``, so that nothing they log later changes the result.
@@ -87,7 +88,9 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
     return found
 
 
-def _resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
+def _resolve[Work: Model | Dataset | TrainingRun](
+    claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object
+) -> Resolution[Work]:
     algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
     digest = digest_of(reference, algorithm)
     pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
@@ -113,7 +116,9 @@ def _resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: 
     return Resolution(digest, basis, candidates)
 
 
-def _list_cited_entries(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> list[Claim[P]]:
+def _list_cited_entries[P: Predicate](
+    claims: Claims, by: Claim[Predicate], kind: type[P], reference: object
+) -> list[Claim[P]]:
     """Return the entries that a reference's id can mean. A later copy never displaces an earlier entry."""
     identifier = digest_of(reference, STATEMENT)
     entries = claims.by(by.author).logged.entries_of(identifier)
@@ -124,7 +129,9 @@ def _list_cited_entries(claims: Claims, by: Claim[Predicate], kind: type[P], ref
     return [cast("Claim[P]", entry) for entry in entries if isinstance(entry.predicate, kind)]
 
 
-def _find_candidates(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> tuple[Candidate[Any], ...]:
+def _find_candidates[Work: Model | Dataset | TrainingRun](
+    view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]
+) -> tuple[Candidate[Any], ...]:
     """Return each author's attestations of a digest, except ``by``."""
     found: list[Candidate[Any]] = []
     for each in _group_works(view, kind, digest):
@@ -154,14 +161,14 @@ def is_searchable(digest: bytes, work: Claim[Predicate]) -> bool:
     )
 
 
-def _group(view: Claims, digest: bytes, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:
+def _group[P: Predicate](view: Claims, digest: bytes, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:
     by_author: dict[str, list[Claim[P]]] = {}
     for work in works:
         by_author.setdefault(work.author, []).append(work)
     return tuple(Candidate(view.by(author), digest, tuple(found)) for author, found in by_author.items())
 
 
-def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> Claim[P] | None:
+def find_cited[P: Predicate](claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> Claim[P] | None:
     """Return the attestation that ``by`` cites by id: its own author's copy if there is one, else the earliest.
 
     Another author's withdrawal counts only if it was logged before the citation.

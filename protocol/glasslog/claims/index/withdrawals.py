@@ -7,7 +7,7 @@ other attestations, so that withdrawn weights do not stay valid under a second n
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import NamedTuple, TypeAlias, cast
+from typing import NamedTuple, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.claim_store import Digest
@@ -23,9 +23,9 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
 
-Contents: TypeAlias = Claim[Model | Pin]
+type Contents = Claim[Model | Pin]
 """An attestation that lists a model's files."""
-_Sharing: TypeAlias = tuple[Claim[Predicate], Weights | None]
+type _Sharing = tuple[Claim[Predicate], Weights | None]
 
 
 class Cause(NamedTuple):

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Generic, NamedTuple, TypeAlias, cast
+from typing import NamedTuple, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.run_history import RunCoverage, Stage, find_stage
-from glasslog.claims.index.typed_attestation import Claim, P_co
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import (
     Basis,
     Candidate,
@@ -49,7 +49,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.text.quoting import add_version, quote_name, truncate
 from glasslog.text.sentences import format_log_indices, say
 
-_Work: TypeAlias = Model | Dataset | TrainingRun
+type _Work = Model | Dataset | TrainingRun
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,10 +178,10 @@ class NamedSource:
 
 
 @dataclass(frozen=True, slots=True)
-class AttestationStatus(Generic[P_co]):
+class AttestationStatus[P: Predicate]:
     """An attestation, and its author's withdrawal of it, if any."""
 
-    claim: Claim[P_co]
+    claim: Claim[P]
     withdrawal: Claim[Withdrawal] | None
 
     def to_value(self, date: DateOf) -> dict[str, object]:
@@ -456,7 +456,7 @@ class _Visit(NamedTuple):
     named_at: int = -1
 
 
-_Reference: TypeAlias = tuple[PartKind, str, Claim[Predicate], Resource | None, Resolution[_Work]]
+type _Reference = tuple[PartKind, str, Claim[Predicate], Resource | None, Resolution[_Work]]
 
 
 class _Walk:

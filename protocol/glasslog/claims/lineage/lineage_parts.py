@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
-from typing import TypeAlias, cast
+from typing import cast
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim
@@ -31,7 +31,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 
-_Work: TypeAlias = Model | Dataset | TrainingRun
+type _Work = Model | Dataset | TrainingRun
 
 
 @dataclass(frozen=True, slots=True)

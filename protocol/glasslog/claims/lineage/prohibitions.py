@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import cached_property
-from typing import NamedTuple, TypeAlias, cast
+from typing import NamedTuple, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.typed_attestation import Claim
@@ -25,7 +25,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights, Rule
 from glasslog.publishers.statements import sponsor_of
 
-_Work: TypeAlias = Model | TrainingRun | Dataset
+_Work = Model | TrainingRun | Dataset
 
 _DISTIL = frozenset(["distil"])
 _TRAIN = frozenset(["train"])

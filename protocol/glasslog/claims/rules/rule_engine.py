@@ -9,11 +9,11 @@ from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from enum import Enum
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims, cached
-from glasslog.claims.index.typed_attestation import Claim, P, digest_of
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import ALGORITHMS, Basis, Candidate, Resolution
 from glasslog.claims.index.withdrawals import stands
 from glasslog.predicates.base import Predicate
@@ -125,7 +125,7 @@ def undetermined(fact: str, *indices: int) -> RuleInstance:
     return RuleInstance(Outcome.UNABLE, indices, fact)
 
 
-def check_candidates(
+def check_candidates[P: Predicate](
     resolved: Resolution[P], check: Callable[[Candidate[P]], Iterable[RuleInstance]]
 ) -> Iterator[RuleInstance]:
     """Check the use of a referenced model or dataset against each author who may be its source (Q6).
@@ -191,22 +191,22 @@ class Case:
         """Return the attestations to check."""
         return self.claims.all() if self.scope is None else filter(self.claims.counts, self.scope)
 
-    def every(self, predicate: type[P]) -> Iterable[Claim[P]]:
+    def every[P: Predicate](self, predicate: type[P]) -> Iterable[Claim[P]]:
         """Return the attestations of one type to check."""
         if self.scope is None:
             return self.claims.every(predicate)
         return filter(self.claims.counts, _select(self.scope, predicate))
 
-    def every_licensed(self, predicate: type[P]) -> Iterable[Claim[P]]:
+    def every_licensed[P: Predicate](self, predicate: type[P]) -> Iterable[Claim[P]]:
         """Like ``every``, for rules about licences and terms. How a teacher was made does not concern its student."""
         algorithm = ALGORITHMS.get(predicate, TENSORS)
         return (claim for claim in self.every(predicate) if self.of_teachers.isdisjoint(claim.identities(algorithm)))
 
-    def ever(self, predicate: type[P]) -> Iterable[Claim[P]]:
+    def ever[P: Predicate](self, predicate: type[P]) -> Iterable[Claim[P]]:
         """Return the attestations of one type to check, including those withdrawn as errors."""
         return self.claims.logged.every(predicate) if self.scope is None else _select(self.history, predicate)
 
-    def checks(self, predicate: type[P]) -> Iterable[Claim[P]]:
+    def checks[P: Predicate](self, predicate: type[P]) -> Iterable[Claim[P]]:
         """Return all authors' replays or findings, from anywhere in the log, that may concern the scope."""
         everyone = self.claims.everyone
         if self.scope is None:
@@ -221,7 +221,7 @@ class Case:
         }
         return [found[index] for index in sorted(found)]
 
-    def checked(self, predicate: type[P], digest: bytes | None) -> list[Claim[P]]:
+    def checked[P: Predicate](self, predicate: type[P], digest: bytes | None) -> list[Claim[P]]:
         """Return each author's first in-scope attestation of the model, dataset or run with this digest."""
         if self.scope is None:
             return _find_first_works(self.claims.logged, predicate, digest)
@@ -237,17 +237,17 @@ def _find_first_works(claims: Claims, predicate: type[Predicate], digest: bytes 
     return _keep_first(claims.of(predicate, ALGORITHMS[predicate], digest))
 
 
-def _keep_first(works: Sequence[Claim[P]]) -> list[Claim[P]]:
+def _keep_first[P: Predicate](works: Sequence[Claim[P]]) -> list[Claim[P]]:
     return list({claim.author: claim for claim in reversed(works)}.values())[::-1]
 
 
-def _select(claims: Iterable[Claim[Predicate]], predicate: type[P]) -> Iterator[Claim[P]]:
+def _select[P: Predicate](claims: Iterable[Claim[Predicate]], predicate: type[P]) -> Iterator[Claim[P]]:
     return (cast("Claim[P]", claim) for claim in claims if isinstance(claim.predicate, predicate))
 
 
-Check: TypeAlias = Callable[[Case], Iterator[RuleInstance]]
-CheckOne: TypeAlias = Callable[[Case, Claim[Any]], Iterator[RuleInstance]]
-Select: TypeAlias = Callable[[Case, type[Any]], Iterable[Claim[Any]]]
+type Check = Callable[[Case], Iterator[RuleInstance]]
+type CheckOne = Callable[[Case, Claim[Any]], Iterator[RuleInstance]]
+type Select = Callable[[Case, type[Any]], Iterable[Claim[Any]]]
 
 
 @dataclass(frozen=True, slots=True)

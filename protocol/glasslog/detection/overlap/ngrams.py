@@ -159,7 +159,7 @@ def list_texts(kind: str, content: bytes) -> list[str]:
         return [text for text in [read_text(content)] if text is not None]
     try:
         return list(find_texts(json.loads(content), typed=kind == "typed"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return []
 
 

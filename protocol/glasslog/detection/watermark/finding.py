@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from hashlib import sha256
-from typing import Any, Literal, TypeAlias, cast, get_args
+from typing import Any, Literal, cast, get_args
 
 from glasslog.detection.grading import LEAD_BOUND, count_tries
 from glasslog.detection.p_value_bound import log10_p_bound, required_z_score
@@ -18,7 +18,7 @@ from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding, 
 from glasslog.predicates.field_types import STATEMENT, Commitment, Organisation, Resource
 from glasslog.text.sentences import say
 
-Access: TypeAlias = Literal["weights", "logits", "text"]
+Access = Literal["weights", "logits", "text"]
 
 _METHOD = "sealed coins v1 (specs/coins.md)"
 _TEXT_MAX = 2_000  # characters in a text field of an attestation

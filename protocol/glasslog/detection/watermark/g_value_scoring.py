@@ -79,12 +79,16 @@ def correlate(table: Table, key: bytes) -> Correlation:
         stop = bisect_right(previous_tokens, previous_tokens[start], start)
         row = derive_g_values(key, previous_tokens[start], tokens[stop - 1] + 1).translate(ones)
         g_values = itemgetter(*tokens[start:stop], 0)(row)  # the extra index forces a tuple for a single token
-        total += sum(map(mul, values[start:stop], g_values))
+        total += sum(map(mul, values[start:stop], g_values, strict=False))
         start = stop
-    return Correlation(2 * total - table.layers * sum(values), table.layers * sum(map(mul, values, values)))
+    return Correlation(
+        2 * total - table.layers * sum(values), table.layers * sum(map(mul, values, values, strict=True))
+    )
 
 
 def max_z_score(table: Table) -> float:
     """Return the highest z-score that any key could give this table."""
     _, _, values = read_columns(table.packed)
-    return Correlation(table.layers * sum(map(abs, values)), table.layers * sum(map(mul, values, values))).z
+    return Correlation(
+        table.layers * sum(map(abs, values)), table.layers * sum(map(mul, values, values, strict=True))
+    ).z

@@ -183,7 +183,7 @@ def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
     value = table.about.get(name)
     try:
         return {} if value is None else {str(key): bytes.fromhex(digest) for key, digest in value.items()}
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         raise DecodeError("COINS-09", f"the `{name}` field of the score table is not a set of digests") from None
 
 

@@ -11,7 +11,7 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple
 
 from glasslog.crypto.merkle import hash_leaf, root
 from glasslog.detection.grading import LEAD_BOUND, Grade, grade
@@ -23,7 +23,7 @@ from glasslog.predicates.field_types import Commitment, Organisation, Resource
 from glasslog.predicates.usage_terms_and_reports import ApiUsage
 from glasslog.text.sentences import say
 
-Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive", "unable"]
+type Outcome = Literal["linked", "not-linked", "inconclusive", "unable"]
 
 STRENGTHS = (0.01, 0.03, 0.1, 0.3, 1.0)
 """Betting fractions of the e-value mixture. Small fractions detect weak distillation best."""

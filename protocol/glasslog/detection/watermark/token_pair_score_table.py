@@ -124,7 +124,7 @@ def _read_line(line: bytes) -> dict[str, Any]:
     """Parse a JSON object, or return an empty dictionary for anything else."""
     try:
         about: Any = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return cast("dict[str, Any]", about) if isinstance(about, dict) else {}
 
@@ -149,7 +149,7 @@ def _check_entries(packed: bytes) -> None:
     if max(tokens, default=0) >= TOKENS_MAX:
         raise DecodeError("COINS-09", f"the score table has a token ID above {TOKENS_MAX - 1:,}")
     is_last = map(
-        ne, previous_tokens, chain(islice(previous_tokens, 1, None), [None])
+        ne, previous_tokens, chain(islice(previous_tokens, 1, None), [None]), strict=False
     )  # a row's last candidate sets its length
     g_values = sum(token + 1 for token in compress(tokens, is_last))
     if g_values > G_VALUES_MAX:

@@ -11,9 +11,9 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from functools import cache
-from typing import TypeAlias, cast
+from typing import cast
 
-Sentence: TypeAlias = "str | Mapping[str, str]"
+type Sentence = str | Mapping[str, str]
 
 
 @cache

@@ -136,7 +136,7 @@ def means_the_same(one: Any, other: Any) -> bool:
     if isinstance(one, dict) and isinstance(other, dict):
         return one.keys() == other.keys() and all(means_the_same(item, other[name]) for name, item in one.items())
     if isinstance(one, list) and isinstance(other, list):
-        return len(one) == len(other) and all(map(means_the_same, one, other))
+        return len(one) == len(other) and all(map(means_the_same, one, other, strict=True))
     if isinstance(one, float) or isinstance(other, float):
         return float(one) == float(other)
     return type(one) is type(other) and one == other

@@ -11,7 +11,7 @@ from contextlib import closing, contextmanager
 from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import pytest
 import tenacity
@@ -24,7 +24,7 @@ from glasslog_lab.detection.watermark.plan_settings import Settings
 from support.command_line import invoke
 from support.web_server import Reply, run_server
 
-Body: TypeAlias = dict[str, Any]
+type Body = dict[str, Any]
 
 PROMPTS = [f"On day {number}" for number in range(20)]
 TEXT = "we went down to the river and found a boat"

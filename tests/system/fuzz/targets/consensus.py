@@ -66,7 +66,7 @@ def commit_anew(data: bytes, rng: Random) -> bytes:
     try:
         leaves = texts(codec.decode(mutate_cbor(data, rng), size_max=1 << 20))
         genesis = codec.decode(leaves[0], size_max=1 << 12)
-    except (DecodeError, IndexError):
+    except DecodeError, IndexError:
         return mutate_cbor(data, rng)
     if not isinstance(genesis, list) or not genesis:
         return mutate_cbor(data, rng)

@@ -83,7 +83,7 @@ def _resign(data: bytes, rng: Random) -> bytes:
         signature = _key().sign(pae(INTOTO_PAYLOAD, payload), ec.ECDSA(SHA256()))
         value["dsseEnvelope"]["payload"] = base64.b64encode(payload).decode()
         value["dsseEnvelope"]["signatures"][0]["sig"] = base64.b64encode(signature).decode()
-    except (ValueError, KeyError, TypeError, IndexError):
+    except ValueError, KeyError, TypeError, IndexError:
         return data
     return json.dumps(value).encode()
 

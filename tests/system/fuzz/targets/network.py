@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Coroutine, Iterator
 from functools import cache
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import trio
 from google.protobuf.message import DecodeError as ProtobufError  # type: ignore[import-untyped]  # it has no stubs
@@ -32,11 +32,10 @@ from libp2p.pubsub.pb import rpc_pb2  # noqa: E402 - after the line above
 from glasslog_node.network.gossip import Gossip, read_varint  # noqa: E402 - after the line above
 from glasslog_node.network.noise import Handshaker, NoiseWire, RefusedError, identity, peer_id_of  # noqa: E402 - after the line above
 
-T = TypeVar("T")
 OWN = Hello(b"\x01" * 32, "v0", b"r" * 16, software="glasslog 0.1.0")
 
 
-def drive(work: Coroutine[Any, Any, T]) -> T:
+def drive[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never has to wait."""
     try:
         work.send(None)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from glasslog.text.sentences import say
 
-State: TypeAlias = Literal["withdrawn", "flagged", "unknown", "not-flagged"]
-RowKey: TypeAlias = Literal[
+type State = Literal["withdrawn", "flagged", "unknown", "not-flagged"]
+type RowKey = Literal[
     "why", "rules", "other-claims", "made-from", "training", "tests", "evaluation", "statements", "not-stated"
 ]
 

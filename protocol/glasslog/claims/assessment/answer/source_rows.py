@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeVar, cast
+from typing import cast
 
 from glasslog.claims.assessment.answer.rows import AnswerItem, format_count, make_item
 from glasslog.claims.assessment.answer.work_names import NAMES_MAX, WorkNames, find_source_work, format_title
@@ -20,8 +20,6 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.release import ContentSummary
 from glasslog.text.sentences import say
-
-P = TypeVar("P", bound=Predicate)
 
 _OTHER_RELATIONS = ("has-part", "has-teacher", "loaded")  # of a run to a model that is not its parent
 _WITHOUT_TRAINING = ("quantized", "merge")  # these make a model from its bases alone
@@ -132,7 +130,7 @@ def describe_evaluation(claims: Claims, result_card: Card) -> list[AnswerItem]:
     return []
 
 
-def _list_cited(claims: Claims, card: Card, kind: type[P]) -> list[Claim[P]]:
+def _list_cited[P: Predicate](claims: Claims, card: Card, kind: type[P]) -> list[Claim[P]]:
     """Return the attestations of one type on which a card rests."""
     cited = filter(None, map(claims.logged.with_publishers.at, card.indices))
     return [cast("Claim[P]", claim) for claim in cited if isinstance(claim.predicate, kind)]
