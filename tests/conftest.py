@@ -39,6 +39,10 @@ os.environ["XDG_CONFIG_HOME"] = os.environ["XDG_DATA_HOME"] = os.environ["XDG_ST
 for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL", "ALLOWLIST"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 
+# Tests also use the Hub's client without glasslog, and it overflows on a timeout of more than 24 days.
+if "HF_HUB_ETAG_TIMEOUT" in os.environ:
+    os.environ["HF_HUB_ETAG_TIMEOUT"] = str(min(int(os.environ["HF_HUB_ETAG_TIMEOUT"]), 3600))
+
 # OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 

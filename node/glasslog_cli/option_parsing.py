@@ -67,7 +67,7 @@ class _Reader:
 
     def coerce(self, value: object, param: Any, ctx: object) -> object:  # noqa: ANN401 - as Typer calls it
         if value is None:
-            return () if param.multiple or param.nargs == -1 else None
+            return None
         try:
             return _read(self._kind, value, self._info)
         except _NotPlainError:

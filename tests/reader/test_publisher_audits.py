@@ -2,6 +2,7 @@
 
 import json
 import sqlite3
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -24,7 +25,18 @@ from support.audit_workers import Scouts
 from support.claims_ledger import root, subject
 from support.publisher_log import PublisherLog
 
-STORES = [MemoryClaimStore, lambda: SqliteClaimStore(sqlite3.connect(""))]
+
+@pytest.fixture(params=["memory", "sqlite"])
+def store(request):
+    """Return a function that makes an empty store of claims."""
+    with ExitStack() as stack:
+
+        def make_store():
+            if request.param == "memory":
+                return MemoryClaimStore()
+            return SqliteClaimStore(stack.enter_context(closing(sqlite3.connect(""))))
+
+        yield make_store
 
 
 class PicklingScouts(Scouts):
@@ -56,7 +68,6 @@ def rejected(judgement):
     return [(instance.indices[0], instance.fact[:11]) for instance in result.kept]
 
 
-@pytest.mark.parametrize("store", STORES)
 def test_duplicated_reordered_and_skipped_envelopes_are_rejected_alike_in_parallel(store) -> None:
     log = PublisherLog()
     log.add(OTHER_LAB, model("member's"))
@@ -111,7 +122,6 @@ def test_a_resumed_audit_continues_the_sequence(tmp_path) -> None:
     assert "not read again" in notices[-1]
 
 
-@pytest.mark.parametrize("store", STORES)
 def test_publishers_do_not_change_what_is_known_about_a_members_references(store) -> None:
     def cites(identifier):
         return model("m", base_model=(Resource(digest={STATEMENT: identifier}),))

@@ -20,7 +20,7 @@ open_environment(pathlib.Path("new"), create=True)
 SearchIndex(pathlib.Path("index")).close()
 SearchIndex(pathlib.Path("index"), readonly=True)
 """
-AUDIT = [*COMMAND, "audit", "replica", "--policy", "policy"]
+AUDIT = [*COMMAND, "audit", "--log", "replica", "--policy", "policy"]
 
 
 @pytest.fixture

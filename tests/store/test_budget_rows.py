@@ -68,7 +68,7 @@ def test_a_restarted_an_archived_and_a_restored_store_have_the_budgets(data, wor
 
 
 def test_a_store_that_is_built_from_public_files_has_the_budgets(data, world, tmp_path):
-    assert run_cli("log", "mirror", "sync", data, tmp_path / "mirror").returncode == 0
+    assert run_cli("log", "mirror", "sync", tmp_path / "mirror", "--log", data).returncode == 0
     records = read_records(TilesFolder(tmp_path / "mirror"), world.genesis, world.policy, lambda *_: None)
     with stage_records(world.genesis, records, tmp_path / "new") as staged:
         staged.put_in_place()

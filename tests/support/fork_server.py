@@ -26,6 +26,8 @@ from pathlib import Path
 
 from fork_client import DECLINED, FORWARDED_SIGNALS, describe_process
 
+from glasslog_host.process_descriptors import open_pidfd
+
 # Nothing here may start a thread, or read a variable that tests change, while it is imported. That excludes
 # huggingface_hub and pyarrow.
 PRELOADED_PACKAGES = ["glasslog", "glasslog_host", "glasslog_node", "glasslog_api", "glasslog_cli"]
@@ -94,7 +96,7 @@ class Server:
                 self.close_descriptors()
                 return request, descriptors
             signal.pthread_sigmask(signal.SIG_UNBLOCK, FORWARDED_SIGNALS)
-            self.watch(Fork(pid, os.pidfd_open(pid), proxy))
+            self.watch(Fork(pid, open_pidfd(pid), proxy))
         for descriptor in descriptors:
             os.close(descriptor)
         return None

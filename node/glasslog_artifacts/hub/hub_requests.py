@@ -33,6 +33,7 @@ from glasslog_host.files.file_io import describe_os_error
 
 _PAUSES_SECONDS = (1, 2, 4, 8, 8)  # those of the client's http_backoff
 _SECOND_TIMEOUT_SECONDS = 60  # the client's, for a Hub that did not answer within the default timeout
+_TIMEOUT_SECONDS_MAX = 86_400  # people set a huge timeout to mean none, and the client overflows above 24 days
 _WAIT_SECONDS_MAX = 60
 _TRANSFER_SECONDS = 300  # the window of the Hub's rate limits
 _OUTAGE_SECONDS = 60
@@ -132,6 +133,7 @@ def _send(send: Callable[..., Foreign], request: Foreign, **options: Unpack[_Sen
     hub, server = import_hub(policy.url), request.url.netloc
     httpx, constants = hub.utils.httpx, hub.constants
     seconds = request.extensions.get("timeout", {}).get("read") or constants.HF_HUB_ETAG_TIMEOUT
+    seconds = min(seconds, _TIMEOUT_SECONDS_MAX)
     pauses = iter(_PAUSES_SECONDS)
     while True:
         request.extensions["timeout"] = httpx.Timeout(seconds).as_dict()

@@ -114,7 +114,7 @@ def watch(notes: Path, command: Sequence[str]) -> None:
     """Start a detached watcher that prints the outcome after this process exits, and gets none of its signals."""
     try:
         descriptor, wait = _prepare_wait(os.getpid())
-    except OSError, AttributeError:  # Linux before 5.3: only a Python command reports
+    except OSError:  # Linux before 5.3: only a Python command reports
         return
     if child := os.fork():
         with suppress(ChildProcessError):  # SIGCHLD is ignored
@@ -137,7 +137,9 @@ def watch(notes: Path, command: Sequence[str]) -> None:
 def _prepare_wait(pid: int) -> tuple[int, Callable[[], object]]:
     """Return a descriptor to keep open, and a function that blocks until the process has ended."""
     if not hasattr(select, "kqueue"):
-        descriptor = os.pidfd_open(pid)
+        from glasslog_host.process_descriptors import open_pidfd  # the training process does not need ctypes
+
+        descriptor = open_pidfd(pid)
         return descriptor, lambda: select.select([descriptor], [], [])
     bsd: Any = select
 

@@ -9,7 +9,7 @@ from typing import Any, Literal
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.submission.node_address import format_node_command
 
-type State = Literal["spooled", "taken", "published"]
+State = Literal["spooled", "taken", "published"]
 
 
 @dataclass(frozen=True, slots=True)

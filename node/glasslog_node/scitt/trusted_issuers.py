@@ -28,7 +28,7 @@ from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files.file_io import read_small
 
-type MlDsaKey = MLDSA44PublicKey | MLDSA65PublicKey | MLDSA87PublicKey
+MlDsaKey = MLDSA44PublicKey | MLDSA65PublicKey | MLDSA87PublicKey
 IssuerKey = EllipticCurvePublicKey | Ed25519PublicKey | RSAPublicKey | MlDsaKey
 
 FILE_BYTES_MAX = 1 << 20

@@ -14,9 +14,9 @@ _PAGE = 256
 _SPACE = re.compile(r"\s")  # the characters at which ``str.split`` splits
 
 
-def normalise_texts(texts: Iterable[bytes]) -> list[bytes]:
+def normalise_texts(texts: Iterable[bytes], unassigned: Callable[[int], bool] | None = None) -> list[bytes]:
     """Return each normalised text as canonical JSON; an empty string for a text that needs the Python fallback."""
-    return call("normalise_texts", pack(texts), describe_unicode())
+    return call("normalise_texts", pack(texts), describe_unicode(unassigned))
 
 
 @cache

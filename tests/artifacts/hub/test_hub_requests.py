@@ -67,6 +67,11 @@ def test_a_silent_hub_is_given_up_after_the_configured_timeout(hub, stage):
     assert (error.code, "HF_HUB_ETAG_TIMEOUT" in error.next_step, hub.troubles[stage]) == ("LOCATION-04", True, [])
 
 
+def test_a_huge_timeout_works(hub):
+    hub.patch.setattr(constants, "HF_HUB_ETAG_TIMEOUT", 1_500_000_000)
+    assert (resolve(URL).path / "config.json").read_bytes() == b"{}"
+
+
 def test_a_slow_hub_gets_one_longer_timeout(hub):
     for name in ("HF_HUB_ETAG_TIMEOUT", "DEFAULT_ETAG_TIMEOUT"):
         hub.patch.setattr(constants, name, SHORT_SECONDS / 2)

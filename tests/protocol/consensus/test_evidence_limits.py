@@ -99,7 +99,8 @@ def test_fork_of_a_final_block_is_evidence_by_body_and_by_announcement() -> None
         final = stage.labs[0].sealed[0]
         assert stage.oracle.is_final(final.hash)
         stage.oracle.expect_faulty("lab")
-        fork = make_block(GENESIS_HASH, "lab", 1, GENESIS_HASH, 0, 1, salt=7)
+        membership = stage.network.membership
+        fork = make_block(GENESIS_HASH, "lab", 1, GENESIS_HASH, 0, 1, salt=7, term=membership.term)
         stage.blocks[fork.hash] = fork
         same, other = (
             Announcement((block.leaf,)) if announced else BlockBody(block.leaf, block.entries)
@@ -111,4 +112,4 @@ def test_fork_of_a_final_block_is_evidence_by_body_and_by_announcement() -> None
         stage.step("v1", PeerMessage("lab", other))
         (evidence,) = map(decode_evidence, durable.evidence)
         assert {evidence.first, evidence.second} == {final.leaf, fork.leaf}
-        verify_evidence(evidence, stage.network.membership, verify)
+        verify_evidence(evidence, membership, verify)

@@ -1,14 +1,16 @@
-"""The kernel's normal form of a text is that of Python (D15), by this Python's Unicode."""
+"""The kernel's normal form of a text is that of Python (D15), by Unicode 14 and by this Python's Unicode."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from functools import partial
 from random import Random
 from unicodedata import combining, decomposition, normalize
 
 import pytest
 
+from glasslog.records import unicode
 from glasslog_artifacts.datasets.canonical_json import write
 from glasslog_artifacts.datasets.record_digests import _normalise_text
 from support.native_switch import needs_kernel
@@ -22,8 +24,10 @@ PLAIN = [*'ae "\\\n\t\x00\x1c\x1f\x7f\x85\xa0\u2000\u3000\ufeff\u200b', "  ", "s
 def compare(texts: Sequence[str]) -> None:
     from glasslog_kernel.text_normalization import normalise_texts
 
-    made = normalise_texts(text.encode() for text in texts)
-    assert [text for text, one in zip(texts, made, strict=True) if one != write(_normalise_text(text))][:3] == []
+    for unassigned, compose in ((unicode.is_newer, unicode.compose), (None, partial(normalize, "NFC"))):
+        made = normalise_texts((text.encode() for text in texts), unassigned)
+        wanted = [write(_normalise_text(text, compose)) for text in texts]
+        assert [text for text, one, other in zip(texts, made, wanted, strict=True) if one != other][:3] == []
 
 
 def test_every_character_among_its_neighbours_whole_and_in_parts() -> None:

@@ -246,7 +246,7 @@ def refuse_after(count, allowed):
         return allowed(*arguments)
     return start
 {REFUSED[refused]}
-sys.argv = ["glasslog", "audit", {str(replica / "replica")!r}, "--policy", {str(replica / "policy")!r}]
+sys.argv = ["glasslog", "audit", "--log", {str(replica / "replica")!r}, "--policy", {str(replica / "policy")!r}]
 main()
 """
     done = subprocess.run(

@@ -93,7 +93,9 @@ def audit(log: object, mirror: Path) -> tuple[object, ...]:
     return status, report["verdict"], report["root"], report["findings"]
 
 
-@pytest.mark.parametrize("command", ["audit {log}", "log list --summary --log {log}", "log mirror sync {log} {new}"])
+@pytest.mark.parametrize(
+    "command", ["audit --log {log}", "log list --summary --log {log}", "log mirror sync {new} --log {log}"]
+)
 def test_each_file_is_requested_once_and_in_parallel(command: str, mirror: Path, tmp_path: Path) -> None:
     with serve(mirror, delay=0.07) as seen:
         words = command.format(log=seen.url, new=tmp_path / "new").split()

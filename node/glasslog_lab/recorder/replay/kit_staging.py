@@ -183,7 +183,12 @@ def missing_input(name: str, file: FileDigest) -> OperatingError:
 
 def _count_shared(path: Path, name: str) -> int:
     """Return the number of last parts that two paths share."""
-    return len(os.path.commonprefix([path.parts[::-1], Path(name).parts[::-1]]))  # noqa: RUF071  these are parts
+    count = 0
+    for one, other in zip(reversed(path.parts), reversed(Path(name).parts), strict=False):
+        if one != other:
+            break
+        count += 1
+    return count
 
 
 def _merge_folders(files: set[Path], supplied: Sequence[Path]) -> tuple[Path, ...]:

@@ -220,7 +220,7 @@ def test_limits_hold_without_a_look_at_all_records_for_each_new_one(
     monkeypatch.setattr(os, "scandir", looking := Mock(wraps=os.scandir))
     for number in range(200):
         cache.store(str(number), bytes(100))
-        assert len([*cache.folder.iterdir()]) <= 40
+        assert len(os.listdir(cache.folder)) <= 40  # noqa: PTH208  iterdir would call scandir
     assert looking.call_count <= 200 // 10
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import struct
+import tempfile
 from pathlib import Path, PosixPath
 from typing import Any, cast
 
@@ -41,9 +42,9 @@ class MemoryPath(PosixPath):
         return path
 
     def open(self, *_: Any, **__: Any) -> Any:
-        descriptor = os.memfd_create("content")  # readers ask for the file's size
-        os.pwrite(descriptor, self.content, 0)
-        return os.fdopen(descriptor, "rb")
+        file = tempfile.TemporaryFile()  # noqa: SIM115  the caller closes it; readers ask for its size
+        os.pwrite(file.fileno(), self.content, 0)
+        return file
 
     def read_bytes(self) -> bytes:
         return self.content
