@@ -24,7 +24,6 @@ PROTOCOL = ROOT / "protocol" / "glasslog"
 LINTER = [
     Path(sys.executable).with_name("lint-imports"),
     "--no-cache",
-    "--config",
     ROOT / "deploy/tools/import-contracts.toml",
 ]
 
