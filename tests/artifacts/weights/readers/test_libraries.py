@@ -133,8 +133,8 @@ def test_scripted_module(tmp_path: Path) -> None:
     torch = need("torch")
     model = torch.nn.Sequential(torch.nn.Linear(3, 2), torch.nn.ReLU())
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("warnings.warn", lambda *_args, **_kwargs: None)  # scripting is deprecated, its files stay
-        torch.jit.script(model).save(str(tmp_path / "m.jit"))
+        patch.setattr("warnings.warn", lambda *_args, **_kwargs: None)  # torch hides scripting; its files stay
+        need("torch.jit._script").script(model).save(str(tmp_path / "m.jit"))
     torch.save(model.state_dict(), tmp_path / "m.pt")
     found = measure(tmp_path / "m.jit")
     assert (found.format, found.content_root) == ("torchscript", measure(tmp_path / "m.pt").content_root)
