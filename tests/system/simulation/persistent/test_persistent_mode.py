@@ -26,7 +26,7 @@ from system.simulation.persistent.run import Run
 
 pytestmark = pytest.mark.journey
 
-MESSAGE_TYPES = set(get_args(m.Message))
+MESSAGE_TYPES = set(get_args(m.Message.__value__))
 CHATTER = Unsolicited("bad-lab", ("v0",), m.NoteRequest, Content.UNCHANGED, 100)
 HARMLESS = Plan(4, 0, faulty=("bad-lab",), faults=(CHATTER,), rounds=2)
 
