@@ -43,9 +43,10 @@ STATEMENT = {
 }
 
 
-def is_listening(client: httpx.Client) -> bool:
+def has_started(client: httpx.Client) -> bool:
+    """Return whether the node runs in epoch 2, which a new log enters at once. Entering it needs the disk."""
     with suppress(httpx.TransportError):
-        return client.get("/health").is_success
+        return client.get("/v1/status").json().get("epoch") == 2
     return False
 
 
@@ -66,7 +67,7 @@ def test_node_reports_a_hung_sync_and_recovers_when_it_returns(tmp_path: Path) -
         ThreadPoolExecutor(1) as pool,
     ):
         try:
-            wait_until(lambda: is_listening(client))
+            wait_until(lambda: has_started(client))
             # On a busy machine, a real write can count as stalled for a moment.
             wait_until(lambda: list_causes(client) == ["QUORUM-01"], lambda: list_causes(client))
             fcntl.flock(lock, fcntl.LOCK_EX)
