@@ -61,7 +61,7 @@ def list_proofs(index: Path | str, secret: Path | None, form: str, shards: int, 
             text = list_texts(shard, rows)[row]
             record = {"text": text} | ({"year": str(2000 + shard // 10)} if form == "year" else {})
             digest = record_digest("json", json.dumps(record, separators=(",", ":")).encode())
-            normal = digest_asked(record, records.about.normal_fields, records.about.reading)
+            normal = digest_asked(record, records.about.normal_fields)
             numbers = SequenceReader(ngrams.epoch, ngrams.one_in, ngrams.reading).hasher.find([text]).numbers.tolist()
             ngram_blinding = blind_index(blinding, ngrams.epoch)
             present = [records.exact.prove(digest, blinding), records.normal.prove(normal, blinding)]

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Protocol
 
 from glasslog.records import Blinding
-from glasslog.records.unicode import PINNED_READING, is_newer
+from glasslog.records.unicode import is_newer
 from glasslog_artifacts.datasets.canonical_json import JsonError
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.datasets.record_digests import Record, blind_digests, digest_normal
@@ -40,12 +40,6 @@ class DigestOptions:
     normal: bool
     normal_fields: tuple[str, ...]
     sequences: SequenceKeying | None = None  # set if n-gram keys are needed too
-    reading: int = PINNED_READING
-
-    @property
-    def unassigned(self) -> Callable[[int], bool] | None:
-        """A test for code points newer than the pinned Unicode version, which the extension treats as unassigned."""
-        return is_newer if self.reading >= PINNED_READING else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +109,7 @@ def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> 
     shapes.add(records)
     if keying.normal:
         try:
-            normal = [digest_normal(record.meaning, keying.normal_fields, keying.reading) for record in records]
+            normal = [digest_normal(record.meaning, keying.normal_fields) for record in records]
         except JsonError as error:
             raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)
@@ -174,7 +168,7 @@ def make_native_request(keying: DigestOptions, members: Members, meant: Members,
         return None
     secret = b"" if keying.blinding is None else keying.blinding.secret
     record, meaning = members if field is None else members[field], chosen[fields[0]] if len(fields) == 1 else chosen
-    return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning, keying.unassigned)
+    return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning, is_newer)
 
 
 def merge_native_rows(

@@ -346,7 +346,6 @@ def _make_job(
         normal=options.normal,
         normal_fields=options.normal_fields,
         sequences=selection,
-        reading=options.reading,
     )
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)

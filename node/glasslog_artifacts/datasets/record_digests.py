@@ -10,10 +10,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache, partial
+from functools import lru_cache
 from itertools import islice
 from typing import NamedTuple
-from unicodedata import normalize
 
 from glasslog.detection.overlap.ngrams import read_text
 from glasslog.records import Blinding, record_digest, sample_content, start_record, unicode
@@ -36,7 +35,6 @@ _FLAGS = {"true", "false"}
 _FIRST = frozenset("-0123456789tTfF")  # the first characters of numbers and booleans
 
 type _Compose = Callable[[str], str]
-_compose_unpinned: _Compose = partial(normalize, "NFC")
 
 
 class Record(NamedTuple):
@@ -130,7 +128,7 @@ def _in_object(part: Record) -> Json:
     return {"$sha256": part.meaning.hex()} if isinstance(part.meaning, bytes) else part.meaning
 
 
-def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), reading: int = unicode.PINNED_READING) -> bytes:
+def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), compose: _Compose = unicode.compose) -> bytes:
     """Return the digest of a record's normal form, restricted to ``fields`` if any are given.
 
     A single chosen field counts as a record by itself, so its text is found whatever the other columns hold.
@@ -142,13 +140,12 @@ def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), reading: int =
         return record_digest("normal", b"\x00" + meaning)  # no JSON text begins with NUL
     if fields:
         meaning = _choose(meaning, fields)
-    compose = unicode.compose if reading >= unicode.PINNED_READING else _compose_unpinned
     return record_digest("normal", write(_normalise(meaning, compose)))
 
 
-def digest_asked(meaning: Meaning, fields: tuple[str, ...], reading: int) -> bytes:
+def digest_asked(meaning: Meaning, fields: tuple[str, ...], compose: _Compose = unicode.compose) -> bytes:
     """Return the normal-form digest of a queried row or field value; raises as ``digest_normal``."""
-    return digest_normal(meaning, fields if isinstance(meaning, dict) else (), reading)
+    return digest_normal(meaning, fields if isinstance(meaning, dict) else (), compose)
 
 
 def _choose(value: Json, fields: tuple[str, ...]) -> Json:

@@ -102,11 +102,14 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         if keys is None:
             refuse("DATA-26", f"{location} has no normal forms", "attest the dataset again without --no-normal")
         if opened.about is not None:
-            query = replace(query, fields=opened.about.normal_fields, reading=opened.about.reading)
+            query = replace(query, fields=opened.about.normal_fields)
         key = secret or find_default_secret(location)
         blinding = open_blinding(key) if keys.roots.keys_root is not None or secret is not None else None
-        present = (found for found in query.list_digests() if isinstance(keys.prove(found, blinding), Inclusion))
-        found = next(present, query.digest) if stores_short_floats(opened.about) else query.digest
+        candidates = query.list_own_digests()
+        if stores_short_floats(opened.about):
+            candidates += query.list_rounded_digests()
+        present = (found for found in candidates if isinstance(keys.prove(found, blinding), Inclusion))
+        found = next(present, query.digest)
         proof: RecordProof = keys.prove(found, blinding) if place is None else keys.prove_place(place, found, blinding)
         if isinstance(proof, Exclusion) and isinstance(query.record, Record) and not any_form:
             if normal and isinstance(opened.exact.prove(query.record.digest, blinding), Inclusion):

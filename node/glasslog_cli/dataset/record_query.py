@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from functools import partial
 from typing import Any
+from unicodedata import normalize
 
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import (
     Inclusion,
     Placement,
     RecordProof,
+    unicode,
 )
 from glasslog.text.plurals import count_of
 from glasslog_artifacts.datasets.canonical_json import JsonError
 from glasslog_artifacts.datasets.index.index_file import IndexMetadata
-from glasslog_artifacts.datasets.options import READING
 from glasslog_artifacts.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
 from glasslog_artifacts.datasets.record_digests import Record, digest_asked
 from glasslog_artifacts.datasets.single_record import (
@@ -35,6 +36,9 @@ from glasslog_host.errors import OperatingError, refuse
 
 _WITH_TYPES = ("parquet:", "arrow:")
 _AS_STORED = ", with its numbers rounded to the 32- or 16-bit floats that the dataset stores"
+_NEWER = (
+    "The record has characters newer than Unicode 14, which earlier releases may have composed. Leave --normal out."
+)
 _ROUNDED = (
     "The dataset may store numbers as float32 or float16, which would round a number in this record. Give the number "
     "as it is stored, such as 0.10000000149011612 for 0.1."
@@ -49,17 +53,23 @@ class RecordQuery:
     files: Sequence[str]
     normal: bool
     fields: tuple[str, ...] = ()
-    reading: int = READING
 
     @property
     def digest(self) -> bytes:
         """The digest of the exact record, or of its normalised form."""
         return self.record if isinstance(self.record, bytes) else self._digest(self.record)
 
-    def list_digests(self) -> Iterator[bytes]:
-        """Yield the record's digest, then its digests with numbers rounded to 32- and 16-bit floats."""
-        yield (own := self.digest)
+    def list_own_digests(self) -> list[bytes]:
+        """Return the record's digest, then any other that an earlier release gave it under a later Unicode (D16)."""
+        if isinstance(self.record, bytes):
+            return [self.record]
+        by_later_unicode = self._digest(self.record, partial(normalize, "NFC"))
+        return list(dict.fromkeys([self.digest, by_later_unicode]))
+
+    def list_rounded_digests(self) -> Iterator[bytes]:
+        """Yield the record's other digests with numbers rounded to 32- and 16-bit floats."""
         if isinstance(self.record, Record):
+            own = self.digest
             rounded = map(self._digest, list_roundings(self.record, in_strings=self.normal))
             yield from (digest for digest in rounded if digest != own)
 
@@ -67,7 +77,9 @@ class RecordQuery:
         """Return why an exclusion proof would not show that the content is absent, or None (D1, D29)."""
         if isinstance(self.record, bytes):
             return None
-        if may_round and next(islice(self.list_digests(), 1, None), None) is not None:
+        if len(self.list_own_digests()) > 1:
+            return _NEWER
+        if may_round and next(self.list_rounded_digests(), None) is not None:
             return _ROUNDED
         if reach.unit in {"rows", "partly"}:
             return None
@@ -85,9 +97,9 @@ class RecordQuery:
         )  # for example, a shard looked up among shards
         return None if is_alike else reach.explain(is_text=not is_file)
 
-    def _digest(self, record: Record) -> bytes:
+    def _digest(self, record: Record, compose: Callable[[str], str] = unicode.compose) -> bytes:
         try:
-            return digest_asked(record.meaning, self.fields, self.reading) if self.normal else record.digest
+            return digest_asked(record.meaning, self.fields, compose) if self.normal else record.digest
         except JsonError as error:
             raise OperatingError(error.code, f"the record {error.fact}") from error
 
@@ -118,7 +130,7 @@ def print_proof_result(
 
     ``why`` is the reason, if any, that an exclusion is inconclusive.
     """
-    normal, is_rounded = query.normal, digest != query.digest
+    normal, is_rounded = query.normal, digest not in query.list_own_digests()
     what = "by its normal form" if normal else "as exactly this record"
     match proof:
         case Inclusion():

@@ -330,7 +330,7 @@ def approve(
             stopped = _ask_stopped(change, name, validator)
             if not nothing_above and not _confirm(_describe_tip(change)):
                 fact = "you did not confirm that nothing is certified or published above the change's last height"
-                refuse("CHANGE-11", fact)
+                refuse("CHANGE-11", fact, "check that, and answer yes or add --nothing-above")
             approved = approve_change(change, place, stopped)
         else:
             approved = approve_terms(change, terms, place)
@@ -350,7 +350,9 @@ def _ask_stopped(change: ChangeFile, name: str, option: str | None) -> Stopped:
             return Stopped.CLOSED
         state = "has closed the epoch" if has_closed else "is switched off, and stays off until it applies this change"
         if not _confirm(f"{name} no longer votes: it {state}"):
-            refuse("CHANGE-11", f"you did not confirm that {name} no longer votes in epoch {change.present.epoch}")
+            fact = f"you did not confirm that {name} no longer votes in epoch {change.present.epoch}"
+            answer = "closed" if has_closed else "off"
+            refuse("CHANGE-11", fact, f"check that, and answer yes or add --validator {answer}")
         return Stopped.CLOSED if has_closed else Stopped.SWITCHED_OFF
     if option == "closed" and not (has_closed or change.is_closed_by_quorum):
         step = f"switch the machine off and pass --validator off; or {ADD_STATEMENT}"

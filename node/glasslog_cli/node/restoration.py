@@ -185,7 +185,7 @@ def _find_genesis(target: Target, copy: str) -> NetworkGenesis:
 def _refuse_reconfigured(copy: str, target: Target, reason: str) -> NoReturn:
     step = format_command("node", "restore", copy, node=target.config)
     if target.rebuilt is not None:
-        step = f"put your saved config.toml and genesis back beside the keys, and run {step}"
+        step = f"put your saved config.toml, genesis, policy and token back beside the keys, and run {step}"
     refuse("INIT-04", f"{copy} was not restored: {reason}", step)
 
 

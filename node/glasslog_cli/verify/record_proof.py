@@ -49,7 +49,7 @@ def verify_record(proof: Path, query: RecordQuery, statement: Path | None, root:
         if statement is not None:
             dataset = read_dataset(statement)
             trusted, fields = _read_root(statement, dataset, read, normal=normal)
-            query = replace(query, fields=fields, reading=dataset.reading or 1)
+            query = replace(query, fields=fields)
         else:
             trusted = parse_digest(root or "")
         found = _verify(read, query, trusted)
@@ -77,7 +77,9 @@ def is_exclusion_proof(data: bytes) -> bool:
 
 def _verify(proof: RecordProof, query: RecordQuery, root: bytes) -> bytes:
     """Verify a proof, and return the digest that it matched: the record's own, or one with rounded numbers."""
-    for digest in () if isinstance(proof, Exclusion) else query.list_digests():
+    # An exclusion proof for another digest than the record's own would hide a record that is in the dataset.
+    candidates = [] if isinstance(proof, Exclusion) else [*query.list_own_digests(), *query.list_rounded_digests()]
+    for digest in candidates:
         with suppress(ProtocolError):
             verify_proof(proof, digest, root)
             return digest

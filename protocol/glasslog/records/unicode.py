@@ -12,7 +12,7 @@ from functools import cache
 from itertools import accumulate
 from unicodedata import normalize
 
-PINNED_READING = 3  # earlier reading versions follow the Unicode version of the interpreter
+PINNED_READING = 3  # releases computed earlier reading versions by the Unicode of their interpreter
 _BMP_END = 0x10000
 # Unassigned ranges in the ideograph planes. The table omits them and the emoji blocks, where nothing composes.
 _IDEOGRAPH_EDGES = (

@@ -257,6 +257,31 @@ def test_browser_and_python_have_the_same_table() -> None:
     assert [*map(int, unicode.STEPS.split())] == browsers
 
 
+# Unicode 16 composes these two characters. The roots are from `--reading 2 --plain`, and one proof leads to both.
+NEWER_RECORD = '{"text": "\U000105d2\u0307 todhri"}\n'
+ROOT_BY_UNICODE_14 = "72151db5498fc634940559594aaab20502b338c1ac499a6d59c2e906a5702158"
+ROOT_BY_UNICODE_16 = "bf43673db15efbc739949608036674170364dd5db95b75dd23accb71510d3e72"
+NEWER_PROOF = bytes.fromhex("877818676c6173736c6f672f7265636f72642d70726f6f662f7631f60001010140")
+
+
+@pytest.mark.parametrize("root", [ROOT_BY_UNICODE_14, ROOT_BY_UNICODE_16])
+def test_a_stored_proof_verifies_whichever_python_attested_the_dataset(tmp_path: Path, root: str) -> None:
+    (tmp_path / "proof").write_bytes(NEWER_PROOF)
+    verify = ["verify", tmp_path / "proof", tmp_path / "record", "--as", "json", "--normal", "--root", root]
+    (tmp_path / "record").write_text(NEWER_RECORD)
+    status, said = command(*verify)
+    assert (status, "is in the dataset" in said, "rounded" in said) == (0, True, False)
+    (tmp_path / "record").write_text(NEWER_RECORD.replace("\u0307", ""))
+    assert command(*verify)[0] == 1
+
+
+@pytest.mark.parametrize("reading", [1, 2, 3])
+def test_every_reading_version_has_the_normal_root_of_unicode_14(tmp_path: Path, reading: int) -> None:
+    attested = attest(tmp_path, {"u.jsonl": NEWER_RECORD}, "--plain", "--reading", reading)
+    with RecordsIndex(attested.index) as index:
+        assert index.normal.roots.records.hex() == ROOT_BY_UNICODE_14
+
+
 def digest_unicode() -> str:
     """Return a digest of the normal form and the words of every code point that a version of Unicode may assign."""
     points = [chr(code) for code in (*range(0xD800), *range(0xE000, 0x34000), *range(0xE0000, 0xE0200))]

@@ -49,7 +49,7 @@ class SampledNgrams(NamedTuple):
 class Hasher:
     """An n-gram hasher for one hash key (``epoch``) and sampling rate. ``sequences`` counts all n-grams seen."""
 
-    def __init__(self, epoch: bytes, one_in: int, reading: int = PINNED_READING) -> None:
+    def __init__(self, epoch: bytes, one_in: int) -> None:
         """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         try:
             import numpy as np
@@ -57,7 +57,7 @@ class Hasher:
             step = advise_extra("detect")
             raise OperatingError("EXTRA-01", "hashing n-grams needs the Python package numpy", step) from error
         self._largest = np.uint64(largest_kept(one_in))
-        self._epoch, self._reading = epoch, reading
+        self._epoch = epoch
         self._words = _find_words(epoch)
         self.sequences = 0
 
@@ -78,14 +78,14 @@ class Hasher:
         import numpy as np
 
         if has_native_extension():
-            found = find_packed(_pack(texts), self._epoch, int(self._largest), self._reading)
+            found = find_packed(_pack(texts), self._epoch, int(self._largest))
             self.sequences += found.seen
             places, firsts = np.frombuffer(found.texts, np.int64), np.frombuffer(found.words, np.int64)
             return SampledNgrams(np.frombuffer(found.numbers, np.uint64), places + first, firsts)
         words, ends = list[str](), list[int]()
         for text in texts:
             before = len(words)
-            words += split_words(text, self._reading)
+            words += split_words(text)
             ends.append(len(words))
             self.sequences += max(0, len(words) - before - WORDS + 1)
         if len(self._words) > _KNOWN_WORDS_MAX:
@@ -124,11 +124,11 @@ def _pack(texts: Sequence[str]) -> bytes:
     return pack(text.encode(errors="replace") for text in texts)
 
 
-def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Sequences:
+def find_packed(texts: bytes, epoch: bytes, largest: int) -> Sequences:
     """Hash the n-grams of packed texts in the native extension, using this Python's Unicode tables."""
     from glasslog_kernel import word_ngrams
 
-    folded, characters = fold(word_ngrams.list_unfolded(texts), reading), _classes.characters
+    folded, characters = fold(word_ngrams.list_unfolded(texts)), _classes.characters
     while isinstance(found := word_ngrams.find_sequences(texts, folded, characters, epoch, largest), str):
         more = bytearray(characters.ljust(sys.maxunicode + 1, b"\0"))
         for character in found:

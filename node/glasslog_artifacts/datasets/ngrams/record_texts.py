@@ -73,7 +73,7 @@ class SequenceReader:
 
     def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
         """Raise OperatingError EXTRA-01 if NumPy is not installed."""
-        self.hasher, self._reading = Hasher(epoch, one_in, reading), reading
+        self.hasher, self._reading = Hasher(epoch, one_in), reading
         self.without_text = 0
 
     @property
@@ -137,7 +137,7 @@ class SequenceKeying:
         from glasslog_kernel.key_sorting_and_merkle import key_sequences
 
         texts = decode_packed(texts, self.reading)
-        found = find_packed(texts, self.epoch, largest_kept(self.one_in), self.reading)
+        found = find_packed(texts, self.epoch, largest_kept(self.one_in))
         secret = b"" if self.blinding is None else self.blinding.secret
         keys = key_sequences(found.numbers, SEQUENCE_DOMAIN + self.epoch, secret)
         return self._add_urls(keys, _unpack_possible_urls(texts), found.seen, without_text)

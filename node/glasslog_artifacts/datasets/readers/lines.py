@@ -9,6 +9,7 @@ from itertools import chain, islice
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from glasslog.records import record_digest
+from glasslog.records.unicode import is_newer
 from glasslog_artifacts.datasets.canonical_json import JsonError, parse
 from glasslog_artifacts.datasets.chunks import DigestOptions, RecordDigests, insert_digests, key_records
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
@@ -97,7 +98,7 @@ def _want(keying: DigestOptions) -> Wanted:
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
     texts = keying.sequences is not None
-    return Wanted(secret, keying.normal, keying.normal_fields, texts, SHAPES_MAX + 1, keying.unassigned)
+    return Wanted(secret, keying.normal, keying.normal_fields, texts, SHAPES_MAX + 1, is_newer)
 
 
 def _read_outline(outline: bytes) -> Record:

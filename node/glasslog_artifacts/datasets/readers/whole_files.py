@@ -8,6 +8,7 @@ from functools import lru_cache
 from hashlib import sha256
 from mimetypes import guess_type
 
+from glasslog.records.unicode import is_newer
 from glasslog_artifacts.datasets.chunks import DigestOptions, RecordDigests, insert_digests, key_records
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.content_kinds import classify_file
@@ -80,7 +81,7 @@ def _key(
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
     fields = keying.normal_fields if keying.normal else None
-    native = key_contents(contents, parts, secret, fields, SHAPES_MAX + 1, keying.unassigned)
+    native = key_contents(contents, parts, secret, fields, SHAPES_MAX + 1, is_newer)
     left, shapes = key_records(chunk.name, [chunk.record(at) for at in native.left], keying), ShapeCollector()
     shapes.add(chunk.record(at) for at in native.unlike)
     places = [at - before for before, at in enumerate(native.left)]

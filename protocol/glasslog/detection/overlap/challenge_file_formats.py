@@ -96,7 +96,7 @@ class DisclosedRecord:
             texts = [
                 text for part in self.parts if part.content is not None for text in list_texts("bytes", part.content)
             ]
-        return [split_words(text, reading) for text in decode_texts(texts, reading)]
+        return [split_words(text) for text in decode_texts(texts, reading)]
 
 
 class Question(NamedTuple):

@@ -67,22 +67,22 @@ class _Characters(dict[int, int | str | None]):
 _characters = _Characters()
 
 
-def split_words(text: str, reading: int = PINNED_READING) -> list[str]:
+def split_words(text: str) -> list[str]:
     """Split a text into normalized words (H1)."""
     words, at = list[str](), 0
     while (found := _BEYOND_ASCII.search(text, at)) is not None:  # fast path for ASCII lines
         start, end = text.rfind("\n", at, found.start()) + 1 or at, text.find("\n", found.end())
         end = len(text) if end < 0 else end
         words += text[at:start].lower().translate(_characters).split()
-        words += _split_line(text[start:end], reading)
+        words += _split_line(text[start:end])
         at = end
     words += text[at:].lower().translate(_characters).split()
     return words
 
 
-def fold(text: str, reading: int = PINNED_READING) -> str:
+def fold(text: str) -> str:
     """Apply NFKC normalization and case folding."""
-    return normalize("NFKC", mask_newer(text) if reading >= PINNED_READING else text).casefold()
+    return normalize("NFKC", mask_newer(text)).casefold()
 
 
 def classify_character(character: str) -> tuple[str, int | None]:
@@ -91,8 +91,8 @@ def classify_character(character: str) -> tuple[str, int | None]:
     return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
 
 
-def _split_line(line: str, reading: int) -> list[str]:
-    folded = fold(line, reading)
+def _split_line(line: str) -> list[str]:
+    folded = fold(line)
     words = folded.translate(_characters).split()
     if _compile(_UNSPACED).search(folded) is None:
         return words
