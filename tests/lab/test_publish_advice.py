@@ -31,6 +31,14 @@ def test_the_suggestion_has_all_that_publish_needs(tmp_path, monkeypatch, capfd,
     assert capfd.readouterr().err.endswith(f" publish {expected}\n")
 
 
+def test_a_python_that_starts_after_the_report_causes_no_second_one(notes, tmp_path, capfd):
+    report(notes, ["python"], tmp_path, orderly=True)
+    assert "The recorded steps are kept" in capfd.readouterr().err
+    note("python")
+    report(notes, ["python"], tmp_path, orderly=False)
+    assert capfd.readouterr().err == ""
+
+
 @pytest.fixture
 def notes(tmp_path, monkeypatch):
     """The notes of a command that has recorded a step, and has not closed its run."""

@@ -54,7 +54,10 @@ def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
     """Leave a note for the final report of ``glasslog record``, one per kind. Does nothing outside that command."""
     if folder := os.environ.get(NOTES):
         with suppress(OSError):
-            Path(folder).mkdir(parents=True, exist_ok=True)  # the script may have emptied its output folder
+            # The script may have emptied its output folder. But a helper, such as multiprocessing's resource tracker,
+            # can start after the report has removed the folder, and must not cause a second report.
+            if kind != "python":
+                Path(folder).mkdir(parents=True, exist_ok=True)
             with Path(folder, kind).open("wb" if replace else "xb") as file:
                 file.write(os.fsencode(text))
 
