@@ -54,7 +54,6 @@ _HARMLESS = re.compile(  # they locate, report or authenticate, or the replay se
     r"(PYTHON)?PATH|HOME|USER|PWD|SHELL|TERM|TMPDIR|LANG|HOSTNAME|CUDA_VISIBLE_DEVICES|(LOCAL_)?(RANK|WORLD_SIZE)"
     r"|(GLASSLOG|HF|MASTER|SLURM|WANDB|XDG)_.*|(.*_)?(KEY|PASSWORD|SECRET|TOKEN)"
 )
-_PARTS_OF_PYTHON = "bin/", "lib", "pyvenv", "share/zoneinfo/"  # conda has its own time zones
 _SYSTEM = "/proc/", "/sys/", "/dev/", "/etc/", "/run/", "/usr/lib/", "/usr/share/", "/usr/bin/", "/bin/", "/lib/"
 _OWN = (
     "glasslog",
@@ -277,7 +276,11 @@ class KitCapture:
         for module in list(sys.modules.values()):
             with suppress(Exception):  # asking a lazy module for an attribute may import it
                 names.add(os.path.abspath(object.__getattribute__(module, "__dict__")["__file__"]))  # noqa: PTH100  links are kept
-        prefixes = [f"{prefix}/{part}" for prefix in (sys.prefix, sys.base_prefix) for part in _PARTS_OF_PYTHON]
+        prefixes = [
+            f"{prefix}/{part}" for prefix in (sys.prefix, sys.base_prefix) for part in ("bin/", "lib", "pyvenv")
+        ]
+        # Some builds of Python have time zones of their own, outside the system's folders.
+        prefixes += [f"{folder}/" for folder in getattr(sys.modules.get("zoneinfo"), "TZPATH", ())]
         caches = [
             f"{os.environ[name]}/" for name in ("HF_HOME", "HF_HUB_CACHE", "HF_DATASETS_CACHE") if name in os.environ
         ]
