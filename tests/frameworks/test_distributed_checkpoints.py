@@ -118,7 +118,7 @@ def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
         "model.safetensors": import_module("safetensors.torch").save_file,
         "distributed": lambda state, path: dcp.save(state, checkpoint_id=path, no_dist=True),
     }
-    dtypes = {value for value in vars(torch).values() if isinstance(value, torch.dtype)}
+    dtypes = {value for value in vars(torch).values() if isinstance(value, torch.dtype)} - {torch.bcomplex32}
     roots = dict[str, set[bytes | None]]()
     for dtype in (dtype for dtype in dtypes if not str(dtype).startswith("torch.q")):  # quantized tensors are not dense
         state = {"w": (torch.arange(64) % 2).to(torch.uint8).view(2, 32).view(dtype)}
@@ -132,6 +132,12 @@ def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
     assert roots.keys() >= {"torch.float4_e2m1fn_x2", "torch.complex32", "torch.bits8", "torch.uint64"}
     assert {dtype: found for dtype, found in roots.items() if len(found) != 1 or None in found} == {}
     assert len(set.union(*roots.values())) == len(roots)
+
+
+def test_a_dtype_that_is_newer_than_the_reading_version_is_refused(tmp_path: Path) -> None:
+    torch.save({"w": torch.zeros(8, dtype=torch.uint8).view(torch.bcomplex32)}, tmp_path / "model.pt")
+    with pytest.raises(OperatingError, match=r"WEIGHTS-16 .* unknown dtype"):
+        measure(tmp_path / "model.pt")
 
 
 def test_column_shards_are_interleaved(saved: Path) -> None:

@@ -203,7 +203,7 @@ def test_measuring_opens_neither_the_key_nor_the_vault(case: Case, tmp_path: Pat
     program = (
         "import sys, runpy\n"
         "sys.addaudithook(lambda event, values: event == 'open' and print('opens', values[0], file=sys.stderr))\n"
-        "runpy.run_module('glasslog_node', run_name='__main__')"
+        "runpy.run_module('glasslog_cli', run_name='__main__')"
     )
     words = ["watermark", "measure", "student", "--plan", "plan", "--reference", "base", "-o", tmp_path / "table"]
     done = subprocess.run([sys.executable, "-c", program, *words], cwd=case.folder, capture_output=True, check=True)

@@ -39,17 +39,18 @@ class Kill(TrainerCallback):
         if state.global_step == 4 and sys.argv[1] == "kill":
             os.kill(os.getpid(), signal.SIGKILL)
 
-model = AutoModelForCausalLM.from_pretrained("org/tiny", revision="v1", dtype=torch.float32)
-model = peft.get_peft_model(model, peft.LoraConfig(r=2, target_modules=["q_proj"]))
-rows = [{"input_ids": [n, 2, 3], "labels": [n, 2, 3]} for n in range(16)]
-arguments = TrainingArguments(
-    "out", max_steps=5, save_steps=2, per_device_train_batch_size=2, learning_rate=0.01, report_to=[], use_cpu=True,
-    disable_tqdm=True, dataloader_num_workers=int(sys.argv[1] == "resume"),
-)
-trainer = Trainer(model, arguments, train_dataset=rows, callbacks=[Kill()])
-trainer.train(resume_from_checkpoint=sys.argv[1] == "resume")
-trainer.save_model("adapter")
-trainer.model.merge_and_unload().to(torch.bfloat16).save_pretrained("merged")
+if __name__ == "__main__":  # the loader's worker imports this script
+    model = AutoModelForCausalLM.from_pretrained("org/tiny", revision="v1", dtype=torch.float32)
+    model = peft.get_peft_model(model, peft.LoraConfig(r=2, target_modules=["q_proj"]))
+    rows = [{"input_ids": [n, 2, 3], "labels": [n, 2, 3]} for n in range(16)]
+    arguments = TrainingArguments(
+        "out", max_steps=5, save_steps=2, per_device_train_batch_size=2, learning_rate=0.01,
+        report_to=[], use_cpu=True, disable_tqdm=True, dataloader_num_workers=int(sys.argv[1] == "resume"),
+    )
+    trainer = Trainer(model, arguments, train_dataset=rows, callbacks=[Kill()])
+    trainer.train(resume_from_checkpoint=sys.argv[1] == "resume")
+    trainer.save_model("adapter")
+    trainer.model.merge_and_unload().to(torch.bfloat16).save_pretrained("merged")
 """
 SHARDED = """
 import importlib.util

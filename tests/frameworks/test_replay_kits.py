@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -122,7 +123,7 @@ def test_a_kit_has_what_the_run_used_and_no_secret(lab: Path) -> None:
         "rows.jsonl",
         "logging.yaml",
     }
-    assert (kit.environment["PYTHONHASHSEED"], kit.threads[0], kit.versions["torch"]) == ("7", 1, torch.__version__)
+    assert (kit.environment["PYTHONHASHSEED"], kit.threads[0], kit.versions["torch"]) == ("7", 1, version("torch"))
     stored = b"".join(path.read_bytes() for path in kit_path(journal).rglob("*") if path.is_file())
     assert TOKEN.encode() not in stored + messages.encode()
     assert kit.omitted == (str(lab / "project/.env"),)
