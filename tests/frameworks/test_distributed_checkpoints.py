@@ -19,6 +19,7 @@ from glasslog_artifacts.files import digest_cache as cache_module
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.tensor_access import find_tensors
+from glasslog_host.errors import OperatingError
 from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
