@@ -96,6 +96,7 @@ def test_cosignature_v1_message_is_the_specifications() -> None:
     )
 
 
+@pytest.mark.unit  # a checkout does not have these vectors
 def test_subtree_v1_message_is_the_demos() -> None:
     folder = find_vectors("derived-demo")
     checkpoint = Checkpoint.parse(Note.parse((folder / "checkpoint").read_bytes()).text)
@@ -103,6 +104,7 @@ def test_subtree_v1_message_is_the_demos() -> None:
     assert message.hex() == (folder / "mldsa-v0-cosigned_message.hex").read_text().strip()
 
 
+@pytest.mark.unit  # a checkout does not have these vectors
 def test_checkpoints_of_the_demo_verify() -> None:
     folder = find_vectors("derived-demo")
     keys = [VerifierKey.parse(text) for text in json.loads((folder / "vkeys.json").read_text()).values()]

@@ -281,6 +281,7 @@ def judge(kind: str, case: dict[str, Any]) -> bool:
     return True
 
 
+@pytest.mark.unit  # a checkout does not have these vectors
 @pytest.mark.parametrize(
     ("kind", "count"), [("inclusion", 98), ("consistency", 98), ("subtreeinclusion", 204), ("subtreeconsistency", 118)]
 )

@@ -51,6 +51,7 @@ def test_another_author_is_finalized_while_a_dense_block_waits(kind):
     assert bench.replica.deadline > bench.clock
 
 
+@pytest.mark.unit  # the main tests do not build the extension
 @needs_kernel
 def test_full_ordinary_blocks_are_validated_on_arrival():
     members = [replace(m, quota_entries=BLOCK_ENTRIES_MAX, quota_bytes=BLOCK_BYTES_MAX) for m in PRESENT.members]
