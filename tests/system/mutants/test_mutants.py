@@ -30,7 +30,7 @@ def choose_sample() -> tuple[Mutant, ...]:
     return tuple(by_rule.values())
 
 
-# The landing check runs only the sample. The groups together have every mutant.
+# The sample is a quick try of every rule. The groups together have every mutant.
 SAMPLE = choose_sample()
 GROUPS = {area: tuple(mutant for mutant in mutants if mutant not in SAMPLE) for area, mutants in AREAS.items()}
 GROUPS["sample"] = SAMPLE
@@ -41,7 +41,6 @@ def sound(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return copy_core(tmp_path_factory.mktemp("core"))
 
 
-@pytest.mark.unit(cases=["sample"])
 @pytest.mark.extended
 @pytest.mark.parametrize("group", GROUPS)
 def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(group: str, sound: Path) -> None:

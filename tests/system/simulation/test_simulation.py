@@ -179,6 +179,7 @@ def test_what_once_failed_holds_now() -> None:
     assert check_regressions(REGRESSIONS) == []
 
 
+@pytest.mark.extended
 def test_three_leaders_in_a_row_that_cannot_propose_are_waited_for() -> None:
     """After 95 seconds of partitions views last 15; then come a faulty leader and two that lost their state."""
     swarm = draw(13, 248, lost=True)

@@ -50,6 +50,7 @@ def test_shortened_views_of_a_distant_honest_leader_do_not_count_as_failed():
         assert not timer.failed
 
 
+@pytest.mark.extended
 def test_distant_leader_regains_its_turn_when_its_penalty_ends():
     network = start_loaded(only_statuses)
     network.run(5_000)

@@ -27,6 +27,7 @@ def test_a_sample_meets_every_precondition_and_keeps_the_principles():
     assert len(check(SAMPLE).met.keys() - {SOUNDNESS}) == CASES
 
 
+@pytest.mark.extended
 def test_the_explorer_agrees_on_a_sample():
     assert check([1, 3], explorer=True).met[AGREEMENT] == 2
 

@@ -150,6 +150,7 @@ def test_a_changed_corpus_is_indexed_from_its_unchanged_groups(monkeypatch: pyte
     assert len(corpus.list_groups().items() - before.items()) >= 5
 
 
+@pytest.mark.extended(cases=["another sampling rate", "no n-grams"])
 @pytest.mark.parametrize("change", ["a shard is removed", "another sampling rate", "no n-grams"])
 def test_a_replaced_index_still_answers_at_the_url_that_the_command_names(change: str) -> None:
     corpus = Corpus("jsonl.gz", 3, 10)
