@@ -108,8 +108,10 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         candidates = query.list_own_digests()
         if stores_short_floats(opened.about):
             candidates += query.list_rounded_digests()
-        present = (found for found in candidates if isinstance(keys.prove(found, blinding), Inclusion))
-        found = next(present, query.digest)
+        found = candidates[0]
+        if len(candidates) > 1:  # each try is a request to an index in an object store
+            present = (digest for digest in candidates if isinstance(keys.prove(digest, blinding), Inclusion))
+            found = next(present, found)
         proof: RecordProof = keys.prove(found, blinding) if place is None else keys.prove_place(place, found, blinding)
         if isinstance(proof, Exclusion) and isinstance(query.record, Record) and not any_form:
             if normal and isinstance(opened.exact.prove(query.record.digest, blinding), Inclusion):

@@ -141,6 +141,8 @@ def test_object_replaced_while_it_is_read_is_refused(
 
     def replace_once(_count: int) -> None:
         if pending:
+            if scheme == "memory":  # it lists only the time of creation, which overwriting keeps
+                request.getfixturevalue("memory").rm_file(url)
             write(url, pending.pop())
 
     read: Callable[[], object] = {
