@@ -112,6 +112,9 @@ def test_ranks_that_may_not_add_up_to_one_model_give_no_root(
     assert reason in found.no_root
 
 
+NEWER_DTYPES = ["bcomplex32", "float8_e5m3fnu"]
+
+
 def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
     dcp: Any = import_module("torch.distributed.checkpoint")
     writers = {
@@ -119,7 +122,8 @@ def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
         "model.safetensors": import_module("safetensors.torch").save_file,
         "distributed": lambda state, path: dcp.save(state, checkpoint_id=path, no_dist=True),
     }
-    dtypes = {value for value in vars(torch).values() if isinstance(value, torch.dtype)} - {torch.bcomplex32}
+    dtypes = {value for value in vars(torch).values() if isinstance(value, torch.dtype)}
+    dtypes -= {getattr(torch, name) for name in NEWER_DTYPES}
     roots = dict[str, set[bytes | None]]()
     for dtype in (dtype for dtype in dtypes if not str(dtype).startswith("torch.q")):  # quantized tensors are not dense
         state = {"w": (torch.arange(64) % 2).to(torch.uint8).view(2, 32).view(dtype)}
@@ -135,8 +139,9 @@ def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
     assert len(set.union(*roots.values())) == len(roots)
 
 
-def test_a_dtype_that_is_newer_than_the_reading_version_is_refused(tmp_path: Path) -> None:
-    torch.save({"w": torch.zeros(8, dtype=torch.uint8).view(torch.bcomplex32)}, tmp_path / "model.pt")
+@pytest.mark.parametrize("name", NEWER_DTYPES)
+def test_a_dtype_that_is_newer_than_the_reading_version_is_refused(tmp_path: Path, name: str) -> None:
+    torch.save({"w": torch.zeros(8, dtype=torch.uint8).view(getattr(torch, name))}, tmp_path / "model.pt")
     with pytest.raises(OperatingError, match=r"WEIGHTS-16 .* unknown dtype"):
         measure(tmp_path / "model.pt")
 

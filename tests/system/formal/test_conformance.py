@@ -75,7 +75,7 @@ def follow(quint: Quint, folder: Path, traces: list[Trace]) -> Verdict:
     reached = re.findall(r"\bat: \((\d+), (\d+)\)", said)
     assert reached, said
     trace, events = map(int, reached[-1])
-    conforms = status == 0 and "conforms was witnessed in 1 trace" in said
+    conforms = status == 0 and "conforms was observed in 1 trace" in said
     return Verdict(conforms, trace, events, said[-600:])
 
 

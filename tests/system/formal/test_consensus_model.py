@@ -59,7 +59,7 @@ def test_invariants_hold_with_at_most_f_faulty(quint: Quint, tmp_path: Path, net
     sys.stdout.write(f"{network.name}: {said}\n")
     assert status == 0, said
     for witness in network.reached:
-        times = re.search(rf"^{witness} was witnessed in (\d+) trace", said, re.MULTILINE)
+        times = re.search(rf"^{witness} was observed in (\d+) trace", said, re.MULTILINE)
         assert times is not None, said
         assert int(times.group(1)) > 0, said
 

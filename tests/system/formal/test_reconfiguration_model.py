@@ -76,7 +76,7 @@ def test_invariants_hold_in_random_behaviours(quint, tmp_path, instance):
     module = write_module(tmp_path, INSTANCES, instance)
     status, said = explore(quint, module, "safe", round(100 * SAMPLES), STEPS, reached)
     assert status == 0, said
-    assert set(re.findall(r"^(\w+) was witnessed in [1-9]", said, re.MULTILINE)) == set(reached), said
+    assert set(re.findall(r"^(\w+) was observed in [1-9]", said, re.MULTILINE)) == set(reached), said
 
 
 @pytest.mark.parametrize(
