@@ -106,6 +106,6 @@ def explore(
         f"--max-steps={steps}",
         f"--step={step}",
         *SIMULATOR,
-        "--verbosity=1",
+        f"--verbosity={2 if witnesses else 1}",  # below 2, it does not report witnesses
         *(("--witnesses", *witnesses) if witnesses else ()),
     )
