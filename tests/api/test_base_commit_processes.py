@@ -55,7 +55,6 @@ def refusal(call, *arguments, **options):
     return raised.value.next_step
 
 
-@pytest.mark.extended
 def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(pins):
     used = pins.push()
     pins.pin()

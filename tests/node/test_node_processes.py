@@ -81,7 +81,6 @@ def test_node_goes_on_without_the_terminal_it_was_started_in(testnet: testnets.T
         process.wait()
 
 
-@pytest.mark.extended
 def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> None:
     made = testnets.new_testnet(tmp_path / "t", validators=4, labs=0, time_ms=1_000)
     first, second, third, fourth = made.validators

@@ -66,7 +66,6 @@ def run_under_load(log):
 
 @pytest.mark.skipif(NGINX is None, reason="no nginx is installed")
 @pytest.mark.parametrize("exports", [7, pytest.param(240, marks=pytest.mark.soak)])
-@pytest.mark.extended
 def test_every_verify_gets_a_verdict_behind_a_cache(tmp_path, exports):
     log, site, address = init_log(tmp_path), tmp_path / "site", f"127.0.0.1:{free_ports(1)[0]}"
     allowlist = tmp_path / "allowlist.toml"

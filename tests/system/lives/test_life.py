@@ -10,7 +10,6 @@ pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
 SEED, CHANGES = 53, 4
 
 
-@pytest.mark.extended
 def test_nothing_is_lost_and_every_reader_follows(tmp_path):
     kinds = {event.kind for event in draw_plan(SEED, CHANGES)}
     assert kinds >= {"join", "remove", "rotate", "cut_quota", "go_offline", "restore"}, "choose another seed"

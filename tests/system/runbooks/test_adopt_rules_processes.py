@@ -107,7 +107,7 @@ def check_logs_provenance(config, policy, folder):
     assert PROVENANCE["predicateType"] in succeed("log", "list", "--log", folder / "site", "--policy", policy, "--json")
 
 
-@pytest.mark.extended
+@pytest.mark.extended(cases=["3"])
 @pytest.mark.parametrize("version", [1, 3])
 def test_consortium_adopts_the_newest_rules_under_load(tmp_path, version):
     heading = "A consortium under version 3" if version == 3 else "A consortium under version 1 or 2"

@@ -25,7 +25,6 @@ def check_sequences(seeds, folder):
     return reports
 
 
-@pytest.mark.extended
 def test_one_sequence_keeps_the_invariants_and_agrees_with_the_model(tmp_path):
     """The landing check runs this instead of all seeds."""
     (report,) = check_sequences([1013], tmp_path)

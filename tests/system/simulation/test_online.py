@@ -66,7 +66,6 @@ def run(seeds_by_validators: dict[int, range]) -> Tally:
     return tally
 
 
-@pytest.mark.extended
 def test_sample_keeps_every_invariant() -> None:
     tally = run({4: range(38), 5: range(3), 6: range(3), 7: range(4)})
     assert COMMON - tally.reached.keys() == set()

@@ -23,7 +23,6 @@ def check(seeds, **options):
     return tally
 
 
-@pytest.mark.extended
 def test_a_sample_meets_every_precondition_and_keeps_the_principles():
     assert len(check(SAMPLE).met.keys() - {SOUNDNESS}) == CASES
 
