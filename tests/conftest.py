@@ -86,12 +86,14 @@ def pytest_configure() -> None:
 def allow_the_fixed_date_of_test_logs() -> Generator[None]:
     """Keep today's date out of the verdicts on logs with a fixed date.
 
-    Logs built in memory are signed in January 2027, and the stored logs of releases when they were recorded. `verify`
-    would warn that they are dated ahead, and later that they are stale. The tests of these warnings restore the limits.
+    Logs built in memory are signed in January 2027, and the stored logs of releases when they were recorded. Readers
+    would find that they are dated ahead, and later that they are stale. The tests of that rule restore the limits.
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("glasslog_api.verify.rules.checkpoint_age.AHEAD_SECONDS_MAX", 10**9)
         patch.setattr("glasslog_api.verify.rules.checkpoint_age.STALE_SECONDS", 10**9)
+        patch.setattr("glasslog.claims.verdict.copy_age.AHEAD_SECONDS_MAX", 10**9)
+        patch.setattr("glasslog.claims.verdict.copy_age.DEFAULT_MAX_AGE", 10**9)
         yield
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, NoReturn, cast
 
-from glasslog.claims.verdict.objections import LEVELS, Code, Level
+from glasslog.claims.verdict.objections import ACCEPTABLE, Code
 from glasslog.errors import DecodeError
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.predicates.name_suggestions import find_near
@@ -26,7 +26,7 @@ _REQUIREMENTS = ("run", "evaluation", "replay")
 
 # `max_age` decides about stale copies, and an allowlist cannot vouch for its own location.
 _NOT_ACCEPTABLE = (Code.STALE_CHECKPOINT, Code.POLICY_BESIDE_MODEL)
-WARNINGS = tuple(code.value for code in Code if LEVELS[code] is Level.WARNING and code not in _NOT_ACCEPTABLE)
+WARNINGS = tuple(code.value for code in Code if code in ACCEPTABLE and code not in _NOT_ACCEPTABLE)
 
 _AUTHOR = re.compile(r"[a-z0-9][a-z0-9._-]*(@[a-z0-9][a-z0-9._-]*)?", re.ASCII)
 _HUB_SOURCE = re.compile(r"hf://(\*|[\w.*-]+/[\w.*-]+)(@([0-9a-f]{7,40}|\*))?", re.ASCII)

@@ -369,8 +369,10 @@ def _list_warnings(claims: Claims, release: Claim[Predicate]) -> Iterator[Reason
             yield Reason(objection.code.value, objection.fact, "check whether the reason applies to your model")
         elif objection.prevents_verdict:
             yield Reason(objection.code.value, objection.fact, "users get no verdict; publish under a new version")
-        elif objection.level is Level.WARNING and objection.code is not Code.SUSPENDED:  # the relay reports that
+        elif objection.level is Level.WARNING:
             yield Reason(objection.code.value, objection.fact, "users who verify this release will get this warning")
+        elif objection.is_acceptable and objection.code is not Code.SUSPENDED:  # the relay reports that
+            yield Reason(objection.code.value, objection.fact, "`verify` will refuse this release")
 
 
 def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:

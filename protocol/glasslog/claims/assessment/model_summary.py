@@ -34,7 +34,6 @@ from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.lineage_values import name_reference
 from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.lineage.usage_terms import list_terms
-from glasslog.claims.verdict.objections import Level
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -315,8 +314,9 @@ def _describe_card_licences(lineage: Lineage, digest: bytes, pins: Sequence[PinO
             licence = truncate(edge.card_licence)
             yield say("model.right.card", name=f"hf://{edge.pin}", licence=licence, author=edge.author), edge.index
     for each in pins:
-        pin, is_refused = each.pin, bool(each.status.at_level(Level.REFUSAL))
-        if each.digest == digest and pin.predicate.card_license is not None and not is_refused:
+        pin = each.pin
+        has_ended = any(objection.is_final for objection in each.status.objections)
+        if each.digest == digest and pin.predicate.card_license is not None and not has_ended:
             licence = truncate(pin.predicate.card_license)
             yield say("model.right.card", name=name_pin(pin.predicate), licence=licence, author=pin.author), pin.index
 

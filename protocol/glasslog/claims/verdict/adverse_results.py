@@ -1,7 +1,7 @@
 """Turn weighed replays and findings into a verdict's objections (verdict.md, VD4).
 
 ``glasslog.claims.disputes`` gives each result a *weight*, which says whether it counts or why it does not. A result
-that counts can be a warning. Any other is a note that gives that reason, so that no adverse result is hidden.
+that counts can warn or refuse. Any other is a note that gives that reason, so that no adverse result is hidden.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _WHY_NOT_COUNTED = {
 def check_tests(
     claims: Claims, work: Claim[Predicate], digests: Iterable[bytes | None], card_bases: Sequence[PinnedSource] = ()
 ) -> Iterator[Objection]:
-    """Report the diverged replays, and the links that point at the work or a source. Only those that count can warn.
+    """Report the diverged replays, and the links that point at the work or a source. Only those that count object.
 
     ``digests`` include the roots that the reader measured, because a copier can release its files without their root.
     """

@@ -1,9 +1,9 @@
 """Check the models, datasets and runs that a work was made from (specs/protocol/verdict.md, VD5).
 
-Nothing here refuses a work, because the reason against a source may not apply to what was made from it.
+A reader can accept every objection here, because the reason against a source may not apply to what was made from it.
 
 A source is *cited* if an unbroken chain of binding references leads to it. A match by digest is not enough for a
-warning, because anybody can attest any weights and then withdraw them.
+refusal, because anybody can attest any weights and then withdraw them.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def check_lineage(
     local: LocalFiles,
     earlier: Sequence[Objection] = (),
 ) -> Iterator[Objection]:
-    """Yield the warnings and notes about the lineage of a model or dataset.
+    """Yield the objections to the lineage of a model or dataset.
 
     ``earlier`` are the objections that the work already has. Their withdrawals are not noted a second time.
     """
@@ -150,7 +150,7 @@ class _BaseWeights(NamedTuple):
 def check_bases(
     claims: Claims, work: Claim[Predicate], bases: Sequence[PinnedSource], relied_on: Collection[str]
 ) -> Iterator[Objection]:
-    """Warn if the weights of a cited base were withdrawn by their pinner, or by an author whom the reader relies on.
+    """Object if the weights of a cited base were withdrawn by their pinner, or by an author whom the reader relies on.
 
     Only a withdrawal for cause objects to a base. Any other just ends a pin.
     """

@@ -41,7 +41,7 @@ class Level(StrEnum):
 class Code(StrEnum):
     """The kinds of objection. Programs rely on the values."""
 
-    # Refusals
+    # Refusals that no reader can accept
     WITHDRAWN = "withdrawn"
     DISOWNED = "disowned"
     KEY_COMPROMISED = "key-compromised"
@@ -49,7 +49,7 @@ class Code(StrEnum):
     NOT_CREDITED = "not-credited"
     VERSION_CONFLICT = "version-conflict"
 
-    # Warnings
+    # Refusals and warnings that a reader can accept
     SOURCE_WITHDRAWN = "source-withdrawn"
     SOURCE_COMPROMISED = "source-compromised"
     SUSPENDED = "suspended"
@@ -82,18 +82,18 @@ LEVELS = {
     Code.NAME_COMPROMISED: Level.REFUSAL,
     Code.NOT_CREDITED: Level.REFUSAL,
     Code.VERSION_CONFLICT: Level.REFUSAL,
-    Code.SOURCE_WITHDRAWN: Level.WARNING,
-    Code.SOURCE_COMPROMISED: Level.WARNING,
-    Code.SUSPENDED: Level.WARNING,
+    Code.SOURCE_WITHDRAWN: Level.REFUSAL,
+    Code.SOURCE_COMPROMISED: Level.REFUSAL,
+    Code.SUSPENDED: Level.REFUSAL,
     Code.REPLAY_DIVERGED: Level.WARNING,
     Code.EVIDENCE: Level.WARNING,
     Code.PINS_DISAGREE: Level.WARNING,
-    Code.STALE_CHECKPOINT: Level.WARNING,
-    Code.INCOMPLETE_SEARCH: Level.WARNING,
-    Code.OTHER_PUBLISHER_WITHDREW: Level.WARNING,
-    Code.UNREADABLE_WITHDRAWAL: Level.WARNING,
-    Code.POLICY_BESIDE_MODEL: Level.WARNING,
-    Code.OUTSIDE_REFERENCE: Level.WARNING,
+    Code.STALE_CHECKPOINT: Level.REFUSAL,
+    Code.INCOMPLETE_SEARCH: Level.REFUSAL,
+    Code.OTHER_PUBLISHER_WITHDREW: Level.REFUSAL,
+    Code.UNREADABLE_WITHDRAWAL: Level.REFUSAL,
+    Code.POLICY_BESIDE_MODEL: Level.REFUSAL,
+    Code.OUTSIDE_REFERENCE: Level.REFUSAL,
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
     Code.OTHER_RELEASE_WITHDRAWN: Level.NOTE,
@@ -104,7 +104,25 @@ LEVELS = {
     Code.RELATED_RESULT: Level.NOTE,
     Code.COMPETING_CLAIM: Level.NOTE,
 }
+"""The level of each code. A warning that is corroborated becomes a refusal (``Objection.level``)."""
 
+ACCEPTABLE: frozenset[Code] = frozenset(
+    {
+        Code.SOURCE_WITHDRAWN,
+        Code.SOURCE_COMPROMISED,
+        Code.SUSPENDED,
+        Code.REPLAY_DIVERGED,
+        Code.EVIDENCE,
+        Code.PINS_DISAGREE,
+        Code.STALE_CHECKPOINT,
+        Code.INCOMPLETE_SEARCH,
+        Code.OTHER_PUBLISHER_WITHDREW,
+        Code.UNREADABLE_WITHDRAWAL,
+        Code.POLICY_BESIDE_MODEL,
+        Code.OUTSIDE_REFERENCE,
+    }
+)
+"""The objections that a reader may judge and accept, because their cause need not apply to the model or to its use."""
 
 OR_EXCUSE_REFERENCE = f'; or, if you have checked it, add "{Code.OUTSIDE_REFERENCE}" to accept_warnings in the rule'
 NOTES_OF_WITHDRAWALS = (Code.SOURCE_REPLACED, Code.UNCITED_WITHDRAWAL, Code.OTHER_RELEASE_WITHDRAWN)
@@ -120,9 +138,11 @@ class Objection:
         next_step: What a user of the model should do; empty for a note.
         about: The attestation that it concerns: the release, or a part of its lineage.
         indices: The log indices of the entries that cause it, such as a withdrawal.
-        prevents_verdict: Whether ``verify`` gives no verdict because of it, whichever warnings the user accepts.
+        prevents_verdict: Whether ``verify`` gives no verdict because of it, whichever objections the user accepts.
         flags: Whether it is a result that counts against the model. A lead is only a note even then.
         is_claim: Whether it rests on an author whom the reader does not rely on, which makes it a note.
+        is_corroborated: Whether it rests on more than the word of validators who may all be dishonest, which makes a
+            warning a refusal.
     """
 
     code: Code
@@ -133,13 +153,28 @@ class Objection:
     prevents_verdict: bool = False
     flags: bool = False
     is_claim: bool = False
+    is_corroborated: bool = False
 
     @property
     def level(self) -> Level:
         """Whether this refuses the model, warns of it, or is only a note."""
         if self.is_claim:
             return Level.NOTE
+        if self.is_corroborated:
+            return Level.REFUSAL
         return LEVELS[self.code]
+
+    @property
+    def is_acceptable(self) -> bool:
+        """Whether this is a refusal or a warning that a reader who has judged it can accept."""
+        if self.level is Level.NOTE or self.prevents_verdict:
+            return False
+        return self.code in ACCEPTABLE
+
+    @property
+    def is_final(self) -> bool:
+        """Whether this shows that the entry itself is withdrawn, or is not what its author stands for."""
+        return self.level is Level.REFUSAL and self.code not in ACCEPTABLE
 
     @property
     def sentence(self) -> str:

@@ -11,6 +11,7 @@ from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.index.logged_releases import pair_release
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.verdict.corroboration import corroborate
 from glasslog.claims.verdict.lineage_checks import WORK_TYPES, check_lineage
 from glasslog.claims.verdict.objections import Code, Level, Objection, name_work
 from glasslog.claims.verdict.pin_checks import (
@@ -73,7 +74,7 @@ def release_status(
 ) -> ReleaseStatus:
     """Return what the log has against a release or a pin, or against a model or dataset attestation.
 
-    Only steps 1, 2 and 4 can refuse. Every step runs even after a refusal, so that a user sees all objections at once.
+    Every step runs even after a refusal, so that a user sees all objections at once.
 
     Args:
         claims: The log. It must be able to answer every query of the checks: a missing entry is a missing objection.
@@ -81,7 +82,7 @@ def release_status(
         trusted_as: The name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is the
             name that the publisher signed under.
         accepted: Further authors whom the reader relies on. Their pins count (PN5), and their withdrawal of these
-            weights or of a source is a warning even if nothing cites them. Nothing else of theirs counts.
+            weights or of a source refuses even if nothing cites them. So does a result of theirs that counts.
         local: The digests of a download that matches the work.
         releasers: Further authors of whom only the lineage counts, if they released the weights of a pin (PN5).
     """
@@ -135,8 +136,10 @@ def release_status(
     if released is not None:
         found += note_other_releases(claims, released)
 
-    distinct = _drop_repetitions(found)
-    return ReleaseStatus(work, name_work(claims, work), _sort_by_level(distinct))
+    # 9. Which warnings rest on more than the word of validators who may all be dishonest (VD5)?
+    weighed = corroborate(claims, _drop_repetitions(found), {work.author, *others})
+
+    return ReleaseStatus(work, name_work(claims, work), _sort_by_level(weighed))
 
 
 def _drop_repetitions(found: Iterable[Objection]) -> list[Objection]:
@@ -151,9 +154,9 @@ def _drop_repetitions(found: Iterable[Objection]) -> list[Objection]:
 
 
 def _sort_by_level(found: Iterable[Objection]) -> tuple[Objection, ...]:
-    """Put refusals first and notes last. The sort is stable, so each level stays in the order of the steps."""
+    """Put final refusals first and notes last. The sort is stable, so the rest stays in the order of the steps."""
     levels = list(Level)
-    return tuple(sorted(found, key=lambda objection: levels.index(objection.level)))
+    return tuple(sorted(found, key=lambda objection: (levels.index(objection.level), not objection.is_final)))
 
 
 def list_statuses(claims: Claims, author: str, digest: bytes, kind: PartKind = PartKind.MODEL) -> list[ReleaseStatus]:
@@ -196,5 +199,8 @@ def _choose_works(claims: Claims, author: str, digest: bytes, kind: PartKind) ->
     return unretracted or works
 
 
-def _count_refusals(status: ReleaseStatus) -> int:
-    return len(status.at_level(Level.REFUSAL))
+def _count_refusals(status: ReleaseStatus) -> tuple[int, int]:
+    """Return the number of final refusals, which weigh more, and that of all refusals."""
+    refusals = status.at_level(Level.REFUSAL)
+    final = [objection for objection in refusals if objection.is_final]
+    return len(final), len(refusals)

@@ -12,7 +12,7 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.compromised_keys import list_compromises
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.verdict import objections
-from glasslog.claims.verdict.objections import Level, Objection
+from glasslog.claims.verdict.objections import Objection
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.publishers import Admission
@@ -57,9 +57,12 @@ def check_signer(claims: Claims, entry: Claim[Predicate], trusted_as: str | None
 
 
 def find_signer_refusal(claims: Claims, entry: Claim[Predicate], trusted_as: str | None = None) -> Objection | None:
-    """Return the first objection that refuses an entry's signature, without running the checks after it."""
+    """Return the first objection that discredits an entry's signature, without running the checks after it.
+
+    A suspension is none: it refuses the publisher's own models, but does not say that somebody else signed them.
+    """
     for objection in check_signer(claims, entry, trusted_as):
-        if objection.level is Level.REFUSAL:
+        if objection.is_final:
             return objection
     return None
 
@@ -80,7 +83,7 @@ def _check_admission(claims: Claims, entry: Claim[Predicate], credit: Credit, na
     admissions = _list_admissions(claims, credit, [name])
     admission = _find_active_admission(admissions, entry)
     if admission is None:
-        # The suspension of the name that the entry was signed under is only a warning: see `_check_suspension`.
+        # The suspension of the name that the entry was signed under is reported by `_check_suspension`.
         if name != credit.name:
             yield objections.name_not_active(entry, name)
         return
@@ -101,7 +104,7 @@ def _find_active_admission(admissions: Sequence[Claim[Admission]], entry: Claim[
 
 
 def _check_suspension(claims: Claims, entry: Claim[Predicate], credit: Credit) -> Iterator[Objection]:
-    """Warn of a suspension, unless the publisher has merely moved to another sponsor."""
+    """Report a suspension, unless the publisher has merely moved to another sponsor."""
     # Two names matter: the one that the entry was signed under, and the publisher's first name.
     signed_as = credit.name
     entry_names = [signed_as]

@@ -85,7 +85,7 @@ def check_unreadable(
     claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
 ) -> Iterator[Objection]:
     """Report the author's and the accepted authors' withdrawals that cannot be interpreted (VD10)."""
-    # The author's own may be a refusal in a newer format, so it prevents a verdict. Another author's could only warn.
+    # The author's own may be final, in a newer format, so it prevents a verdict. A reader can accept another author's.
     for withdrawal in list_own_unreadable(claims, work, weights):
         yield objections.own_unreadable_withdrawal(work, withdrawal)
     for withdrawal in list_lasting_unreadable(claims, [work], weights, accepted):
@@ -95,7 +95,7 @@ def check_unreadable(
 def check_other_authors(
     claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
 ) -> Iterator[Objection]:
-    """Warn of accepted authors' withdrawals of these weights. For a pin, also note those of any other member."""
+    """Report accepted authors' withdrawals of these weights. For a pin, also note those of any other member."""
     view = claims.trusting(accepted)
     if not isinstance(work.predicate, Pin):
         view = view.for_authors(accepted)
