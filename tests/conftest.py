@@ -90,8 +90,6 @@ def allow_the_fixed_date_of_test_logs() -> Generator[None]:
     would find that they are dated ahead, and later that they are stale. The tests of that rule restore the limits.
     """
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("glasslog_api.verify.rules.checkpoint_age.AHEAD_SECONDS_MAX", 10**9)
-        patch.setattr("glasslog_api.verify.rules.checkpoint_age.STALE_SECONDS", 10**9)
         patch.setattr("glasslog.claims.verdict.copy_age.AHEAD_SECONDS_MAX", 10**9)
         patch.setattr("glasslog.claims.verdict.copy_age.DEFAULT_MAX_AGE", 10**9)
         yield

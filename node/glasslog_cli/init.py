@@ -39,6 +39,7 @@ _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware
 _CHECKPOINT_KEYS = "Keep the log key and the cosigning keys in the hardware token with this pkcs11: URI."
 _BIND = "The address of the HTTP API for your own clients. Default: a free port on 127.0.0.1."
 _PUBLIC_BIND = "The address at which `node serve-public` serves readers and publishers. Default: as --bind."
+_PUBLIC = "The address at which readers will find the log or its mirror. It goes into the trust policy."
 _RESTORE = "Continue a lost log from DIR/keys and this mirror or backup. Repeat it for other copies and proof files."
 
 
@@ -51,6 +52,7 @@ def command(  # noqa: PLR0913 - a command's options
     checkpoint_keys: Annotated[str | None, typer.Option(metavar="URI", help=_CHECKPOINT_KEYS)] = None,
     bind: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_BIND)] = None,
     public_bind: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_PUBLIC_BIND)] = None,
+    public: Annotated[str | None, typer.Option(metavar="URL", help=_PUBLIC)] = None,
     restore: Annotated[list[str] | None, typer.Option(metavar="COPY", help=_RESTORE)] = None,
     json: JsonFlag = False,
 ) -> None:
@@ -71,6 +73,9 @@ def command(  # noqa: PLR0913 - a command's options
     if restore:
         if jurisdiction is not None or governance is not None:
             refuse("INIT-05", "a restored log keeps its jurisdiction and governance key", "leave those options out")
+        if public is not None:
+            step = "leave out --public, and give it to your next `glasslog log mirror export`"
+            refuse("INIT-05", "a restored log keeps its trust policy", step)
         _restore(name, context, _find_target(name, home, bind, public_bind, uri), restore, json=json)
         return
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
@@ -95,7 +100,7 @@ def command(  # noqa: PLR0913 - a command's options
                 refuse(
                     "INIT-02", f"the governance key belongs offline, not in {home}", "give --governance another folder"
                 )
-            log = NewLog(name, jurisdiction or UNDECLARED, bind, public_bind, token)
+            log = NewLog(name, jurisdiction or UNDECLARED, bind, public_bind, token, public)
             genesis = create_log(home, offline, log, time.time_ns() // 1_000_000)
             token_lines = [] if token is None else token.describe()
         previous, contexts.current, contexts.named[name] = contexts.current, name, context

@@ -127,7 +127,7 @@ def command(  # noqa: PLR0913  one argument for each option
         raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
     examiners = read_trust(trust)
     if (watch := None if allowlist is None else AllowlistWatch(allowlist, log, policy, examiners)) is not None:
-        log, policy = watch.request.log, watch.request.policy.path
+        log, policy = watch.request.copies.named, watch.request.policy.path
     if log is None or policy is None:
         invocation.fail(f"Missing option '{'--log' if log is None else '--policy'}'.")
     copies = _list_copies(log, against)

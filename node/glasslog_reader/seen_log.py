@@ -5,14 +5,12 @@ The state only ever adds refusals. If it cannot be read or written, the caller w
 
 from __future__ import annotations
 
-import json
 import os
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.crypto.checkpoint import Checkpoint
@@ -25,7 +23,6 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal, list_targets
-from glasslog.publishers.registry import Credit
 from glasslog.search_index.search_keys import Role
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command, join_words
@@ -33,49 +30,14 @@ from glasslog_reader.light.state_file import StateFile
 from glasslog_reader.lookup import Lookup
 from glasslog_reader.searching.log_entry import Entry, select
 from glasslog_reader.searching.query import Query
+from glasslog_reader.seen_state import State, StoredEntry, decode_entry, encode_entry, locate_states
 
-_SUFFIX = ".v1"  # the format's version, so that releases with different formats keep separate files
 _ROOTS_KEPT = 256
 _MODELS_KEPT = 10_000
 _ENTRY_BYTES_KEPT = 2 << 20
 _BUNDLES_READ = 16  # of one author's withdrawals in one run; the newest are those that a restored copy would lack
 _TRIES = 16
 _OBJECTING = frozenset([*Withdrawal.type_uris(), *CompromiseNotice.type_uris()])
-
-type _Stored = tuple[int, str, list[Any] | None]
-
-
-@dataclass(slots=True)
-class _State:
-    """The content of a state file. Digests and leaves are hexadecimal.
-
-    Attributes:
-        checkpoint: The largest signed checkpoint; empty if there is none.
-        roots: The size and root of that checkpoint and of some before it, in ascending order.
-        models: For each model, the log index and leaf digest of the last entry that refused it or warned of it.
-        entries: Withdrawals, their targets and compromise notices, as log index, leaf and credit, in log order.
-        searched: For each author, the log size up to which those were collected.
-    """
-
-    checkpoint: str = ""
-    roots: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
-    models: dict[str, tuple[int, str]] = field(default_factory=dict[str, tuple[int, str]])
-    entries: list[_Stored] = field(default_factory=list[_Stored])
-    searched: dict[str, int] = field(default_factory=dict[str, int])
-
-    @property
-    def size(self) -> int:
-        return self.roots[-1][0] if self.roots else 0
-
-    def encode(self) -> bytes:
-        body = json.dumps([self.checkpoint, self.roots, self.models, self.entries, self.searched]).encode()
-        return sha256(body).hexdigest().encode() + b"\n" + body
-
-    @classmethod
-    def decode(cls, data: bytes) -> _State | None:
-        """Return None if the file is damaged. The checksum keeps a changed digit from passing for a fork."""
-        checksum, _, body = data.partition(b"\n")
-        return cls(*json.loads(body)) if checksum == sha256(body).hexdigest().encode() else None
 
 
 class SeenLog:
@@ -117,12 +79,12 @@ class SeenLog:
     def list_missing_entries(self) -> list[Entry]:
         """Return the remembered withdrawals and related entries that are beyond the end of the copy."""
         stored = {each[0]: each for state in self._states for each in state.entries if each[0] >= self._lookup.size}
-        return [_decode_entry(*each) for each in stored.values()]
+        return [decode_entry(*each) for each in stored.values()]
 
     def list_withdrawn(self) -> list[Model | Pin]:
         """Return the pins and model attestations that the remembered and the newly collected withdrawals name."""
         stored = {each[0]: each for state in self._states for each in state.entries}
-        entries = [*self._collected, *(_decode_entry(*each) for each in stored.values())]
+        entries = [*self._collected, *(decode_entry(*each) for each in stored.values())]
         return [entry.predicate for entry in entries if isinstance(entry.predicate, Model | Pin)]
 
     def save(self, authors: Iterable[str], objecting: Iterable[int]) -> None:
@@ -134,8 +96,10 @@ class SeenLog:
         if not self._files:
             return
         searched, found = self._collect(authors)
+        indices = [index for index in objecting if index < self._lookup.size]
+        found += self._read_withdrawals(indices)
         self._collected += found
-        last = max((index for index in objecting if index < self._lookup.size), default=None)
+        last = max(indices, default=None)
         objection = None if last is None else (last, sha256(self._lookup.leaf(last)).hexdigest())
         for file in self._files:
             for _ in range(_TRIES):
@@ -150,16 +114,16 @@ class SeenLog:
     def _list_written(self) -> list[StateFile]:
         return [file for file in self._files if os.path.lexists(file.path)]
 
-    def _read(self, file: StateFile) -> tuple[bytes | None, _State]:
+    def _read(self, file: StateFile) -> tuple[bytes | None, State]:
         """Return a file's content and its state, after checking that the copy does not contradict that state."""
         try:
             data = file.read()
         except OperatingError:
-            return None, _State()
-        if (state := _State() if data is None else _State.decode(data)) is None:
+            return None, State()
+        if (state := State() if data is None else State.decode(data)) is None:
             note = f"{file.path} was damaged, so this copy of the log was not compared with what was seen before."
             self.notes += [] if note in self.notes else [note]
-            return data, _State()
+            return data, State()
         lookup = self._lookup
         size, root = next((each for each in reversed(state.roots) if each[0] <= lookup.size), (0, ""))
         if size and not lookup.extends(size, bytes.fromhex(root)):
@@ -173,7 +137,7 @@ class SeenLog:
                     self._refuse_fork(file, state, f"at log index {index}")
         return data, state
 
-    def _refuse_fork(self, file: StateFile, state: _State, where: str) -> NoReturn:
+    def _refuse_fork(self, file: StateFile, state: State, where: str) -> NoReturn:
         label, step = self._lookup.source.label, "notify the log's operator"
         with suppress(OperatingError):
             folder = file.keep(f"fork-{state.size}", {"seen.note": state.checkpoint.encode()})
@@ -196,8 +160,18 @@ class SeenLog:
                     searched.append(key)
         return searched, found
 
+    def _read_withdrawals(self, indices: Iterable[int]) -> list[Entry]:
+        """Return the withdrawals and notices at these indices, with their targets. A base's author may be anybody."""
+        found: list[Entry] = []
+        for index in indices:
+            with suppress(OperatingError):  # the verdict does not depend on this
+                entry = self._lookup.entry(index)
+                if entry is not None and entry.type in _OBJECTING:
+                    found += [entry, *_find_targets(self._lookup, [entry], entry.author_key)]
+        return found
+
     def _merge(
-        self, state: _State, searched: Iterable[str], found: Iterable[Entry], objection: tuple[int, str] | None
+        self, state: State, searched: Iterable[str], found: Iterable[Entry], objection: tuple[int, str] | None
     ) -> None:
         lookup = self._lookup
         if lookup.size > state.size:
@@ -207,7 +181,7 @@ class SeenLog:
         if objection is not None and objection[0] > state.models.get(self._model, (-1, ""))[0]:
             state.models = dict([*state.models.items(), (self._model, objection)][-_MODELS_KEPT:])
         state.searched |= {author: max(lookup.size, state.searched.get(author, 0)) for author in searched}
-        added = {entry.index: _encode_entry(entry) for entry in found if entry.disowned_at is None}
+        added = {entry.index: encode_entry(entry) for entry in found if entry.disowned_at is None}
         state.entries = _keep_newest(added | {each[0]: each for each in state.entries})
 
 
@@ -222,8 +196,8 @@ def _find_targets(lookup: Lookup, entries: Iterable[Entry], author: str) -> list
     return [*targets, *lookup.find(cited, types=[Model], author=author, subjects_only=True)]
 
 
-def _keep_newest(entries: Mapping[int, _Stored]) -> list[_Stored]:
-    kept, room = list[_Stored](), _ENTRY_BYTES_KEPT
+def _keep_newest(entries: Mapping[int, StoredEntry]) -> list[StoredEntry]:
+    kept, room = list[StoredEntry](), _ENTRY_BYTES_KEPT
     for index in sorted(entries, reverse=True):
         if (size := len(entries[index][1]) // 2) <= room:
             kept.append(entries[index])
@@ -231,52 +205,16 @@ def _keep_newest(entries: Mapping[int, _Stored]) -> list[_Stored]:
     return kept[::-1]
 
 
-def _encode_entry(entry: Entry) -> _Stored:
-    credit = [value.hex() if isinstance(value, bytes) else value for value in entry.credit or ()]
-    return entry.index, entry.leaf.hex(), credit or None
-
-
-def _decode_entry(index: int, leaf: str, credit: list[Any] | None) -> Entry:
-    entry = Entry.parse(index, bytes.fromhex(leaf))
-    assert entry is not None, "only attestations are stored"
-    if credit is None:
-        return entry
-    author, name, publisher, key, *numbers = credit
-    return entry.credited(Credit(author, name, bytes.fromhex(publisher), bytes.fromhex(key), *numbers))
-
-
-def read_seen_checkpoints(origin: str, log_keys: Iterable[Iterable[bytes]]) -> dict[Path, bytes]:
-    """Return the largest signed checkpoint in each readable state file of a log that had these sets of log keys."""
-    found = dict[Path, bytes]()
-    for path in _locate_by_keys(origin, log_keys):
-        with suppress(OperatingError):
-            if (state := _State.decode(StateFile(path).read() or b"")) is not None and state.checkpoint:
-                found[path] = state.checkpoint.encode()
-    return found
-
-
 def _locate(lookup: Lookup) -> list[Path]:
     """Return the log's state files.
 
     A file is named after the origin and a set of keys. The founders' keys find it again after the validators have
-    changed. The present keys find it if those validators present another genesis. Until a change, the two are equal.
+    changed. The present keys find it if those validators present another genesis. The trust policy's keys find
+    it offline. Until a change, the three are equal.
     """
     if lookup.trusted is None:
         return []
     founders = [validator.log_key or b"" for validator in lookup.epochs[0].members.validators]
     present = [validator.log for validator in lookup.trusted.epochs[-1].policy.bft().members]
-    return _locate_by_keys(lookup.origin, (founders, present))
-
-
-def _locate_by_keys(origin: str, log_keys: Iterable[Iterable[bytes]]) -> list[Path]:
-    """Return the state file for each set of log keys; none if the user has no home folder."""
-    folders = (
-        os.environ.get("XDG_STATE_HOME", ""),
-        os.environ.get("LOCALAPPDATA", "") if os.name == "nt" else "",
-        os.path.expanduser("~/.local/state"),  # noqa: PTH111  raises nothing
-    )
-    folder = next((Path(each, "glasslog", "seen") for each in folders if Path(each).is_absolute()), None)
-    if folder is None:
-        return []
-    names = {sha256(b"".join([origin.encode(), *sorted(keys)])).hexdigest()[:32] for keys in log_keys}
-    return [folder / f"{name}{_SUFFIX}" for name in sorted(names)]
+    trusted = [validator.log for validator in lookup.trusted.epochs[0].policy.bft().members]
+    return locate_states(lookup.origin, (founders, present, trusted))

@@ -21,12 +21,9 @@ from glasslog.text.quoting import quote_text
 ALLOWLIST_BYTES_MAX = 1 << 20
 RULES_MAX = 1_000
 ITEMS_MAX = 1_000  # in one list
-DEFAULT_MAX_AGE = 86_400
 _REQUIREMENTS = ("run", "evaluation", "replay")
 
-# `max_age` decides about stale copies, and an allowlist cannot vouch for its own location.
-_NOT_ACCEPTABLE = (Code.STALE_CHECKPOINT, Code.POLICY_BESIDE_MODEL)
-WARNINGS = tuple(code.value for code in Code if code in ACCEPTABLE and code not in _NOT_ACCEPTABLE)
+ACCEPTABLE_CODES = tuple(code.value for code in Code if code in ACCEPTABLE)
 
 _AUTHOR = re.compile(r"[a-z0-9][a-z0-9._-]*(@[a-z0-9][a-z0-9._-]*)?", re.ASCII)
 _HUB_SOURCE = re.compile(r"hf://(\*|[\w.*-]+/[\w.*-]+)(@([0-9a-f]{7,40}|\*))?", re.ASCII)
@@ -37,9 +34,12 @@ _SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """One ``[[allow]]`` table. ``number`` counts from 1, and the other attributes are its keys."""
+    """One ``[[allow]]`` table. ``number`` counts from 1, and the other attributes are its keys.
 
-    number: int
+    The options of ``verify`` make a rule too, which has no number.
+    """
+
+    number: int | None
     description: str | None = None
     publishers: tuple[str, ...] = ()
     name: tuple[str, ...] = ()
@@ -52,6 +52,7 @@ class Rule:
     licenses: tuple[str, ...] = ()
     ancestors_pinned_by: tuple[str, ...] = ()
     accept_ancestors: tuple[str, ...] = ()
+    accept: tuple[int, ...] = ()
     accept_warnings: tuple[str, ...] = ()
     partial: bool = False
     allow_missing: tuple[str, ...] = ()
@@ -85,7 +86,7 @@ class Allowlist:
     max_age: int | None = None
     offline: bool = False
     follow_links: bool = False
-    isolate: bool = False
+    isolate: bool = True
     trust: tuple[str, ...] = ()
     allow: tuple[Rule, ...] = ()
 
@@ -158,6 +159,23 @@ def _read_duration(value: object) -> int:
     return seconds
 
 
+def _read_indices(value: object) -> tuple[int, ...]:
+    items = _read_items(value)
+    if not all(type(item) is int and item >= 0 for item in items):
+        raise _InvalidError("is not a list of log indices", "write them without quotation marks, as in [12, 40]")
+    return tuple(dict.fromkeys(cast("list[int]", items)))
+
+
+def _read_items(value: object) -> list[object]:
+    """Return the items of a list. A single value stands for a list of one."""
+    items = cast("list[object]", value) if isinstance(value, list) else [value]
+    if not items:
+        raise _InvalidError("is an empty list", "list at least one value, or remove the key or the rule")
+    if len(items) > ITEMS_MAX:
+        raise _InvalidError(f"has more than {ITEMS_MAX:,} values", "divide them among several rules")
+    return items
+
+
 def _read_author(text: str) -> str:
     if not _AUTHOR.fullmatch(text.lower()):
         step = 'list each name or ID by itself and without wildcards, as in ["acme.example", "lab-2.example"]'
@@ -213,18 +231,18 @@ def _list_of(read_item: Callable[[str], str], about: str, choices: Sequence[str]
     """Return a key whose value is a list of texts, or one text."""
 
     def read(value: object) -> tuple[str, ...]:
-        items = cast("list[object]", value) if isinstance(value, list) else [value]
-        if not items:
-            raise _InvalidError("is an empty list", "list at least one value, or remove the key or the rule")
-        if len(items) > ITEMS_MAX:
-            raise _InvalidError(f"has more than {ITEMS_MAX:,} values", "divide them among several rules")
+        items = _read_items(value)
         if not all(isinstance(item, str) for item in items):
             raise _InvalidError("is not a list of texts", 'write it as ["one", "another"]')
         return tuple(dict.fromkeys(read_item(_read_text(item)) for item in items))
 
     item: dict[str, object] = {"enum": list(choices)} if choices else {"type": "string", "minLength": 1}
+    return _Key(read, _describe_list(about, item))
+
+
+def _describe_list(about: str, item: Mapping[str, object]) -> dict[str, object]:
     as_list = {"type": "array", "items": item, "minItems": 1, "maxItems": ITEMS_MAX}
-    return _Key(read, {"description": about, "anyOf": [item, as_list]})
+    return {"description": about, "anyOf": [item, as_list]}
 
 
 def _text(about: str) -> _Key:
@@ -256,7 +274,13 @@ _RULE_KEYS = {
     "licenses": _list_of(_read_licence, "The SPDX licences that the model and its ancestor models may have."),
     "ancestors_pinned_by": _list_of(_read_author, "Further pinners whose pins of the model's ancestors count."),
     "accept_ancestors": _list_of(str, "Patterns for ancestors and datasets whose licences are not checked."),
-    "accept_warnings": _list_of(_choose_from(WARNINGS), "The warnings that do not refuse the model.", WARNINGS),
+    "accept": _Key(
+        _read_indices,
+        _describe_list("The log indices of objections that you have judged.", {"type": "integer", "minimum": 0}),
+    ),
+    "accept_warnings": _list_of(
+        _choose_from(ACCEPTABLE_CODES), "The kinds of objection that do not refuse the model.", ACCEPTABLE_CODES
+    ),
     "partial": _flag("Accept a download without documents, checkpoints or other variants of the weights."),
     "allow_missing": _list_of(str, "Patterns for further files that may be absent. Implies partial."),
     "weights_only": _flag("Compare only the tensors. Code and configuration are then not verified."),
@@ -274,7 +298,7 @@ _FILE_KEYS = {
     ),
     "offline": _flag("Without a log, verify a release by its proof file, which shows no withdrawal."),
     "follow_links": _flag("Read files through symbolic links that lead out of the model's folder."),
-    "isolate": _flag("Start the command after -- with the Hub's client offline, and a cache of only verified models."),
+    "isolate": _flag("Let the command after -- find only verified models on the Hub. Default: true."),
     "trust": _list_of(_read_author, "The members or publishers whose replays and findings count, besides validators'."),
 }
 

@@ -13,7 +13,7 @@ from glasslog.claims.verdict.objections import Code
 from glasslog.light.epoch_transitions import Head
 from glasslog_api.monitor.outbox import Alert
 from glasslog_api.verify.inventory import InventoryRow, Verdict, list_inventory, read_request
-from glasslog_api.verify.request import Request
+from glasslog_api.verify.request import LogCopy, Request
 from glasslog_api.verify.rules.log_verdict import open_log
 from glasslog_api.verify.rules.rule_conditions import TOO_FEW_PINS
 from glasslog_host.contexts import describe_policy
@@ -77,9 +77,9 @@ class AllowlistWatch:
         except OperatingError as error:
             self.problem = f"{error.code} {error.fact}. Next: {error.next_step}"
             return
-        is_moved = (edited.log, edited.policy) != (self.request.log, self.request.policy)
+        is_moved = (edited.copies.named, edited.policy) != (self.request.copies.named, self.request.policy)
         self.problem = "it now names another log or trust policy. Next: restart the monitor" if is_moved else ""
-        self.request = replace(edited, log=self.request.log, policy=self.request.policy)
+        self.request = replace(edited, copies=self.request.copies, policy=self.request.policy)
 
     def compare(self, before: Reported, head: Head, unread: int, software: str) -> tuple[list[Alert], Reported]:
         """Return the alerts and the new state. If nothing that a verdict depends on has changed, the log is not read.
@@ -95,9 +95,11 @@ class AllowlistWatch:
         basis = " ".join([basis, *self._trust])
         if basis == before.basis and before.retry_after in (None, head.time):
             return [], before
-        with open_log(request) as log:
+        assert request.copies.named is not None, "the request names a copy"
+        # A copy that has shrunk is reported below, in the monitor's own terms.
+        with open_log(replace(request, log=LogCopy(request.copies.named))) as log:
             if (found := log.witnessed.size) < (seen := max(size, before.size)):
-                fact = f"{request.log} has only {found:,} leaves, but {seen:,} were seen before"
+                fact = f"{request.copies.named} has only {found:,} leaves, but {seen:,} were seen before"
                 refuse("LIGHT-05", fact, "check that the copy is updated")
             rows = list_inventory(log)
         unsettled = [row for row in rows if not row.is_settled]

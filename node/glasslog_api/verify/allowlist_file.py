@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.allowlist import ALLOWLIST_BYTES_MAX, DEFAULT_MAX_AGE, Allowlist, Rule, parse_allowlist
+from glasslog.allowlist import ALLOWLIST_BYTES_MAX, Allowlist, Rule, parse_allowlist
+from glasslog.claims.verdict import copy_age
 from glasslog.errors import ProtocolError
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.comparison import Scope
-from glasslog_api.verify.request import Options, Request, choose_log, require_policy
+from glasslog_api.verify.request import Options, Request, find_copies, require_policy
 from glasslog_api.verify.result import AllowlistUsed
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.rule_conditions import RuleConditions
@@ -40,36 +41,31 @@ def apply_allowlist(path: Path, given: Options, options: Requirements) -> Reques
     _check_same("log", given.log, named_log, path)
 
     policy = require_policy(given.policy) if named_policy is None else Setting(named_policy, _SOURCE)
-    log = choose_log(given.log if given.offline else named_log or given.log, policy, offline=given.offline)
-    if log is None and not allowlist.offline:
+    log = given.log if given.offline else named_log or given.log
+    copies = find_copies(log, policy, offline=given.offline, asks_policy=not allowlist.offline)
+    if copies.is_empty and not allowlist.offline:
         fact = f"the allowlist {path} has no log, and without one no withdrawal can be seen"
         refuse("ALLOWLIST-04", fact, 'add log = "URL" at its top; or add offline = true to rely on proof files alone')
 
-    # A proof file is as old as its release, so only an explicit limit applies to it.
-    max_age = allowlist.max_age or (None if log is None else DEFAULT_MAX_AGE)
+    # An option can shorten the file's limit, but not lengthen it. A proof file has no limit by default.
+    max_age = allowlist.max_age
+    if max_age is None and not copies.is_empty:
+        max_age = copy_age.DEFAULT_MAX_AGE
     tightest = min(filter(None, (max_age, options.max_age)), default=None)
-    options = replace(options, trust=read_trust([*allowlist.trust, *options.trust]))
-    alternatives = [_apply_rule(rule, allowlist.allow, options, tightest) for rule in allowlist.allow]
-    return Request(policy, log, allowlist.follow_links, alternatives, used, allowlist.isolate)
 
-
-def drop_model_options(request: Request) -> Request:
-    """Return an allowlist's request for a reference. Options such as ``--name`` describe only the model itself."""
-
-    def drop(demands: Requirements) -> Requirements:
-        assert demands.conditions is not None, "the requirements come from a rule"
-        rule = demands.conditions.rule
-        return replace(
-            demands,
-            name=None,
-            version=None,
-            licenses=(),
-            required=frozenset(rule.require),
-            allows_self_reported=rule.allow_self_reported,
-            conditions=RuleConditions(rule, (), ()),
-        )
-
-    return replace(request, alternatives=[drop(demands) for demands in request.alternatives])
+    # A veto by any approver stops a model, whichever rule would allow it.
+    vetoers = tuple(dict.fromkeys(pinner for rule in allowlist.allow for pinner in rule.pinned_by))
+    publishers = tuple(dict.fromkeys(publisher for rule in allowlist.allow for publisher in rule.publishers))
+    shared = replace(options, trust=read_trust([*allowlist.trust, *options.trust]), vetoers=vetoers, max_age=tightest)
+    return Request(
+        policy=policy,
+        copies=copies,
+        allows_offline=allowlist.offline,
+        follows_links=allowlist.follow_links,
+        alternatives=[_apply_rule(rule, shared, publishers) for rule in allowlist.allow],
+        allowlist=used,
+        isolates=allowlist.isolate,
+    )
 
 
 def read_allowlist(path: Path) -> tuple[Allowlist, AllowlistUsed]:
@@ -109,6 +105,7 @@ def _list_loosening(allowlist: Allowlist, given: Options, options: Requirements)
     missing = {pattern for rule in rules for pattern in rule.allow_missing}
     for option, is_given, is_permitted in (
         ("--offline", given.offline, allowlist.offline and allowlist.log is None),
+        ("--accept", bool(options.rule.accept or options.rule.accept_warnings), False),
         ("--follow-links", given.follow_links, allowlist.follow_links),
         ("--allow-missing", bool(scope.allowed_missing), missing.issuperset(scope.allowed_missing)),
         ("--partial", scope.is_partial, any(rule.partial or rule.allow_missing for rule in rules)),
@@ -125,24 +122,8 @@ def _list_loosening(allowlist: Allowlist, given: Options, options: Requirements)
             yield option
 
 
-def _list_authors(rule: Rule) -> tuple[str, ...]:
-    return tuple(dict.fromkeys((*rule.publishers, *rule.pinned_by, *rule.ancestors_pinned_by)))
-
-
-def _list_releasers(rule: Rule, rules: Sequence[Rule]) -> tuple[str, ...]:
-    """Return the publishers of the rules that share an author with a rule for pins.
-
-    That author's veto of a base stops their releases, so this rule must not admit a pin of the same weights instead.
-    """
-    if not rule.pinned_by:
-        return ()
-    authors = set(_list_authors(rule))
-    related = (other for other in rules if other.publishers and not authors.isdisjoint(_list_authors(other)))
-    return tuple(dict.fromkeys(publisher for other in related for publisher in other.publishers))
-
-
-def _apply_rule(rule: Rule, rules: Sequence[Rule], options: Requirements, max_age: float | None) -> Requirements:
-    """Return a rule's requirements.
+def _apply_rule(rule: Rule, options: Requirements, publishers: tuple[str, ...]) -> Requirements:
+    """Return a rule's requirements. ``publishers`` are those of all rules.
 
     All of its authors are searched even if an option names one of them, because the others' withdrawals still count.
     """
@@ -151,13 +132,13 @@ def _apply_rule(rule: Rule, rules: Sequence[Rule], options: Requirements, max_ag
         options,
         publishers=rule.publishers,
         pinners=rule.pinned_by,
-        accepted=_list_authors(rule),
-        releasers=_list_releasers(rule, rules),
+        accepted=tuple(dict.fromkeys((*rule.publishers, *rule.pinned_by, *rule.ancestors_pinned_by))),
+        # The withdrawal of a base stops a release, so no rule may admit a pin of the same weights instead.
+        releasers=publishers if rule.pinned_by else (),
         scope=Scope.parse(rule.allow_missing, weights_only=rule.weights_only, partial=rule.partial),
         required=options.required.union(rule.require),
         allows_self_reported=rule.allow_self_reported and not asks_for_run,
         is_strict=True,
-        accepted_warnings=() if options.is_strict else rule.accept_warnings,
-        max_age=max_age,
-        conditions=RuleConditions(rule, options.publishers, options.pinners),
+        may_accept=not options.is_strict,
+        conditions=RuleConditions(rule, options.publishers, options.pinners, options.rule.licenses),
     )

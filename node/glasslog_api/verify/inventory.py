@@ -23,7 +23,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.text.quoting import quote_title
 from glasslog_api.verify.allowlist_file import apply_allowlist
-from glasslog_api.verify.request import Options, Request
+from glasslog_api.verify.request import LogCopy, Options, Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, replace_reasons
 from glasslog_api.verify.rules.log_verdict import LogJudge, list_objecting
 from glasslog_api.verify.rules.references import list_objections
@@ -124,17 +124,17 @@ class _Model:
 
 
 def read_request(allowlist: Path, log: str | None, policy: Path | None, trust: Sequence[str] = ()) -> Request:
-    """Return the request that ``verify`` would make with these options.
+    """Return the request that ``verify`` would make with these options, for the one copy that they name.
 
     Raises:
         OperatingError: ALLOWLIST-04, there is no log; as ``apply_allowlist``.
     """
     options = Options(allowlist=allowlist, log=log, policy=policy, trust=trust)
     request = apply_allowlist(allowlist, options, options.parse_requirements())
-    if request.log is None:
+    if request.copies.named is None:
         fact = f"the allowlist {allowlist} has no log, and only a log lists the pins and releases"
         refuse("ALLOWLIST-04", fact, "add --log ADDRESS")
-    return request
+    return replace(request, log=LogCopy(request.copies.named))
 
 
 def list_inventory(log: LogJudge) -> list[InventoryRow]:

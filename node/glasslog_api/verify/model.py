@@ -35,6 +35,7 @@ def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones ar
     pinned_by: str | Sequence[str] | None = None,
     allowlist: StrPath | None = None,
     trust: str | Sequence[str] | None = None,
+    accept: int | str | Sequence[int | str] | None = None,
 ) -> VerifiedModel:
     """Verify that a model is, file for file, what was released or pinned, and that the log has no refusal for it.
 
@@ -42,13 +43,14 @@ def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones ar
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
         publisher, pinned_by: Who must have released or pinned it: any of these members, publishers' names or IDs.
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
-        log: A node, a mirror or a copy of the log to search. Default: ``GLASSLOG_LOG``, then the context's log.
-        offline: Use only ``glasslog.proof``, as if no log were configured. It cannot show withdrawals or revoked keys.
+        log: A node, mirror or copy of the log. Default: ``GLASSLOG_LOG``, the context's, then the policy's addresses.
+        offline: Ask no log, and rely on ``glasslog.proof``. It cannot show later withdrawals or revoked keys.
         name: The ``NAME`` or ``NAME@VERSION`` that the release must have; for a pin, ``ORG/NAME[@COMMIT]``.
-        license: The SPDX licence, or licences, that must satisfy the model's licence expression.
+        license: The SPDX licence, or licences, that must satisfy the licences of the model and its ancestors.
         require: What the lineage must have: any of ``run``, ``evaluation`` and ``replay``.
         allow_self_reported: Accept a run from which only self-reported steps, such as a quantization, lead here.
-        strict, max_age: Refuse on any warning; give no verdict from a checkpoint older than this many seconds.
+        strict: Refuse on any warning, so that a single validator's flag stops the model.
+        max_age: Give no verdict from a checkpoint older than this many seconds. Default: a day, and no limit offline.
         weights_only: Compare only the tensors, however they are stored. Code and configuration are then not verified.
         proof: The proof file, if it is not ``glasslog.proof`` in the model's folder.
         made_from: The base model and, for a merge, the adapter. The recipes in the proof are then recomputed locally.
@@ -57,6 +59,7 @@ def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones ar
         follow_links: Read files through symbolic links that lead out of the folder, as DVC and KServe make them.
         allowlist: The file of rules to apply. Default: ``GLASSLOG_ALLOWLIST``. Other arguments can only tighten it.
         trust: The members' names and publishers' IDs whose replays and findings count, besides the validators'.
+        accept: The log indices of objections that you have judged, or the code of one that has no index.
 
     Returns:
         The verified model. Its ``path`` is what to load, and its ``warnings`` are what to read first.

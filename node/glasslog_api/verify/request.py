@@ -7,20 +7,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from glasslog.claims.verdict import objections
-from glasslog.claims.verdict.objections import Objection
+from glasslog.ledger.membership import quorum_size
 from glasslog_api.arguments import OneOrMany, StrPath
 from glasslog_api.verify.files.comparison import Scope
-from glasslog_api.verify.rules.requirements import Requirements
+from glasslog_api.verify.result import UNDETERMINED, AllowlistUsed, Reason, VerificationError
+from glasslog_api.verify.rules.requirements import Accept, Requirements
+from glasslog_api.verify.rules.rule_conditions import RuleConditions
 from glasslog_artifacts.files.locations import Location
-from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
+from glasslog_host.contexts import URL_PREFIXES, Setting, find_selected, resolve_explicit, resolve_log, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.trust_files import load_policy
-
-if TYPE_CHECKING:
-    from glasslog_api.verify.result import AllowlistUsed
 
 ALLOWLIST_VARIABLE = "GLASSLOG_ALLOWLIST"
 # An isolated command's HF_ENDPOINT. This name never resolves (RFC 2606), and the errors of clients show it.
@@ -51,6 +48,7 @@ class Options:
     license: OneOrMany | None = None
     require: OneOrMany | None = None
     allow_self_reported: bool = False
+    accept: Accept | None = None
     strict: bool = False
     max_age: float | None = None
     weights_only: bool = False
@@ -70,6 +68,7 @@ class Options:
             licenses=self.license,
             require=self.require,
             allow_self_reported=self.allow_self_reported,
+            accept=self.accept,
             strict=self.strict,
             max_age=self.max_age,
             scope=Scope.parse(self.allow_missing, weights_only=self.weights_only, partial=self.partial),
@@ -77,15 +76,57 @@ class Options:
 
 
 @dataclass(frozen=True, slots=True)
+class KnownCopies:
+    """Where the log can be read.
+
+    Attributes:
+        named: The copy that an option, a variable, the allowlist or the context names.
+        addresses: The trust policy's addresses, if they may be asked.
+        faulty_max: How many of the policy's validators may be dishonest, which is f.
+    """
+
+    named: str | None = None
+    addresses: Sequence[str] = ()
+    faulty_max: int = 0
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether no log can be asked."""
+        return self.named is None and not self.addresses
+
+
+@dataclass(slots=True)
+class LogCopy:
+    """The copy of the log that a verdict reads.
+
+    Attributes:
+        address: Its URL or folder.
+        size: The least size that it must have. Once it has been opened, the largest size that it has proved.
+        is_asked: Whether the verdict got as far as to need it.
+        is_opened: Whether it has served a checkpoint that satisfies the trust policy.
+    """
+
+    address: str
+    size: int = 0
+    is_asked: bool = False
+    is_opened: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """A resolved request. ``log`` is None offline. A model must meet one of the ``alternatives``."""
+    """A resolved request. A model must meet one of the ``alternatives``.
+
+    ``log`` is the one of the ``copies`` that is being read. Without it, there is a verdict only if ``allows_offline``.
+    """
 
     policy: Setting
-    log: str | None
+    copies: KnownCopies
+    allows_offline: bool
     follows_links: bool
     alternatives: Sequence[Requirements]
     allowlist: AllowlistUsed | None = None
     isolates: bool = False
+    log: LogCopy | None = None
 
     @property
     def pinners(self) -> list[str]:
@@ -97,6 +138,11 @@ class Request:
     def authors(self) -> list[str]:
         """All authors on whom some alternative relies."""
         return list(dict.fromkeys(author for demands in self.alternatives for author in demands.accepted))
+
+    @property
+    def max_age(self) -> float | None:
+        """The caller's limit on the checkpoint's age, which all alternatives share; None for the default."""
+        return next((demands.max_age for demands in self.alternatives), None)
 
     @property
     def trust(self) -> list[str]:
@@ -111,6 +157,21 @@ class Request:
     def require_weights(self, needs_weights: bool) -> Request:
         """Return the request for a model, or for a repository from which a loader takes only code or a tokenizer."""
         return replace(self, alternatives=[replace(each, needs_weights=needs_weights) for each in self.alternatives])
+
+    def drop_model_options(self) -> Request:
+        """Return the request for a reference. Options such as ``--name`` describe only the model itself."""
+        alternatives = [
+            replace(
+                demands,
+                name=None,
+                version=None,
+                required=frozenset(demands.rule.require),
+                allows_self_reported=demands.rule.allow_self_reported,
+                conditions=RuleConditions(demands.rule),
+            )
+            for demands in self.alternatives
+        ]
+        return replace(self, alternatives=alternatives)
 
 
 def find_allowlist(given: StrPath | None) -> Path | None:
@@ -131,19 +192,38 @@ def require_policy(given: StrPath | None) -> Setting:
     return resolve_policy(given) or refuse("VERIFY-02", "no trust policy is given", _GET_POLICY)
 
 
-def choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
-    """Return the log to search, or None for offline.
-
-    A context's node is never used, nor its log if the policy is for another log.
-    """
+def find_copies(given: StrPath | None, policy: Setting, *, offline: bool, asks_policy: bool = True) -> KnownCopies:
+    """Return the copies of the log to read. If the option or the variable names one, no other is asked."""
     if offline:
-        return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
-    if (explicit := resolve_explicit("log", given)) is not None:
-        return explicit.value or refuse("VERIFY-06", "--log is empty", "give an address or a folder")
-    context = None if (selected := find_selected()) is None else selected[1]
-    if context is None or context.log is None:
+        if given is not None:
+            refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
+        return KnownCopies()
+
+    explicit = resolve_explicit("log", given)
+    if explicit is not None:
+        return KnownCopies(explicit.value or refuse("VERIFY-06", "--log is empty", "give an address or a folder"))
+
+    named = _find_contexts_log(policy)
+    if not asks_policy or not policy.path.is_file():  # a pipe cannot be read a second time
+        return KnownCopies(named)
+    logs = load_policy(policy.path, witnesses=True).logs
+    addresses = dict.fromkeys(url for _, url in logs if url.startswith(URL_PREFIXES))
+    return KnownCopies(named, tuple(addresses), faulty_max=len(logs) - quorum_size(len(logs)))
+
+
+def _find_contexts_log(policy: Setting) -> str | None:
+    """Return the context's log, or else its node's; None if the trust policy is for another log."""
+    selected = find_selected()
+    if selected is None:
         return None
-    return context.log if context.policy is None or _may_be_same_log(policy.path, Path(context.policy)) else None
+    _, context = selected
+    if context.policy is not None and not _may_be_same_log(policy.path, Path(context.policy)):
+        return None
+    try:
+        log = resolve_log()
+    except OperatingError:
+        return context.node  # Its configuration cannot be read. Opening it reports that, unless another copy answers.
+    return None if log is None else log.value
 
 
 def _may_be_same_log(policy: Path, other: Path) -> bool:
@@ -165,23 +245,23 @@ def _list_log_keys(path: Path) -> set[tuple[str, bytes]]:
     return {(key.name, public) for key, _ in policy.logs for public in (key.key, *earlier)}
 
 
-def check_trust_files(request: Request, location: Location) -> list[Objection]:
-    """Reject a trust policy or an allowlist that came with the model, because a forger of the model could forge it too.
-
-    A single file's folder may just be where the user works, so without an allowlist that gives only a warning.
-    """
+def check_trust_files(request: Request, location: Location) -> None:
+    """Reject a trust policy or an allowlist that came with the model: a forger of the model could forge it too."""
     policy = request.policy.path
+    move_model = "move the model's file into a folder of its own"
     if request.allowlist is not None:
         for what, path in (("allowlist", Path(request.allowlist.path)), ("trust policy", policy)):
             if _is_with_model(path, location):
-                step = None if location.is_folder else "move the model's file into a folder of its own"
+                step = None if location.is_folder else move_model
                 refuse("ALLOWLIST-03", f"the {what} {path} is in the model's folder, and may have come with it", step)
     if not _is_with_model(policy, location):
-        return []
+        return
+    step = "get the policy from the log's members, keep it elsewhere, and name it with --policy"
     if location.is_folder:
         fact = f"the trust policy {policy} is inside the model's folder, so it proves nothing about the model"
-        refuse("VERIFY-02", fact, "get the policy from the log's members, keep it elsewhere, and name it with --policy")
-    return [objections.policy_beside_model()]
+        refuse("VERIFY-02", fact, step)
+    fact = "the trust policy is stored beside the model's file, and proves nothing if it came with that download"
+    raise VerificationError(UNDETERMINED, [Reason("policy-beside-model", fact, f"{step}; or {move_model}")])
 
 
 def _is_with_model(path: Path, location: Location) -> bool:

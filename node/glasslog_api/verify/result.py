@@ -239,7 +239,7 @@ class VerifiedModel:
         revocation_checked: Whether the log shows that a sponsored publisher's key and name were valid, and that it
             has not disowned the release. A proof file cannot show that. None for a member's release.
         trust_policy: The path, source and SHA-256 of the trust policy.
-        warnings: What the log has against the model without refusing it, such as a withdrawn base model.
+        warnings: What the log has against the model without refusing it: a validator's flag, or what you accepted.
         objections: The warnings and the log's notes, each with its ``code``, ``level``, ``fact`` and log ``indices``.
         notes: What else a user should know, in sentences.
         claims: If other authors are known to have logged the same weights, all claims in log order.
@@ -249,7 +249,7 @@ class VerifiedModel:
         independence: Who controlled the log when the release was logged: its ``kind``, such as ``single-operator`` or
             ``consortium``, the ``validators`` if they are known, and a sentence of ``caution`` or None.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
-        references: Under an allowlist, what the model makes a loader fetch, also indirectly. Each has the
+        references: What the model makes a loader fetch, also indirectly. Each has the
             ``reference``, the ``file`` and ``field`` that name it, the reference that it is ``named_by`` or None,
             whether it was ``verified``, the release or pin that it was ``verified_as``, and its local ``path``.
     """

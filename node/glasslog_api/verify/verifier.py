@@ -2,15 +2,16 @@
 
 The steps are:
 
-1. Decide what is asked for, from the options (``request``) and the allowlist (``allowlist_file``).
+1. Decide what is asked for: the rules of an allowlist (``allowlist_file``), or one that the options make (``request``).
 2. For an ``hf://`` address, choose the commit and download its files (``hub_snapshot``).
 3. Find the authors' releases or pins: in the proof file (``proof_file``), or in the log (``download_search``).
 4. Compare the files with each of them (``file_comparison``).
 5. Ask what the log has against it (``glasslog.claims.verdict.release_status``).
 6. Check the caller's requirements (``requirements``, ``rule_conditions``).
-7. Under an allowlist, verify in the same way what the files make a loader fetch (``references``).
+7. Verify in the same way what the files make a loader fetch (``references``).
 
-The model is verified if one release or pin passes steps 4 to 7 (``selection``), for one rule of an allowlist.
+The model is verified if one release or pin passes steps 4 to 7 (``selection``), for one rule.
+Steps 2 to 7 read one copy of the log, and are repeated if another copy could change a failure (``log_copies``).
 If a rule refuses the commit of step 2 only for its references, the steps are repeated with the next older commit.
 Entries that are not witnessed yet, or that the copy of the log has lost, can still stop it (``log_verdict``).
 
@@ -24,7 +25,7 @@ import os
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -32,7 +33,7 @@ from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.verdict.objections import Code, Objection
 from glasslog_api.arguments import OnProgress, StrPath, list_values, translate_errors
-from glasslog_api.verify.files.comparison import note_uncovered
+from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import (
     ISOLATED_ENDPOINT,
@@ -40,27 +41,32 @@ from glasslog_api.verify.request import (
     Options,
     Request,
     check_trust_files,
-    choose_log,
     find_allowlist,
+    find_copies,
     require_policy,
 )
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, as_verdict, replace_reasons
 from glasslog_api.verify.rules.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
+from glasslog_api.verify.rules.rule_conditions import advise_keys
 from glasslog_api.verify.rules.selection import Accepted, Candidate, Outcome, select_rule
 from glasslog_api.verify.search.evidence import Evidence, Wanted
-from glasslog_api.verify.search.proof_file import VerifiedProof
+from glasslog_api.verify.search.proof_file import VerifiedProof, locate_proof
 from glasslog_api.verify.start.accepted_model import VerifiedFiles, describe_accepted
-from glasslog_artifacts.files.locations import Location, mask_credentials, resolve
+from glasslog_artifacts.files.locations import Location, is_url, mask_credentials, resolve
 from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
+    from glasslog_api.verify.rules.cited_bases import CitedBase, CitedFiles
     from glasslog_api.verify.rules.references import CheckedReference, Outcomes
     from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot
     from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
+    from glasslog_api.verify.search.log_copies import CopyChooser
+    from glasslog_artifacts.weights.loader_references import LoaderReference
 
 type _Result = VerifiedFiles | VerificationError
+_ADD_OFFLINE = "add --offline to rely on the proof file, which shows no later withdrawal"
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 
 
@@ -116,22 +122,71 @@ class Verifier:
         except OperatingError as error:
             raise as_verdict(error) from error
 
+    @property
+    def last_request(self) -> Request:
+        """The request, with the copy of the log that the last verdict read."""
+        if self.request.copies.is_empty:
+            return self.request
+        return replace(self.request, log=self._chooser.last_opened)
+
+    @cached_property
+    def _chooser(self) -> CopyChooser:
+        # Imported late, so that an offline verdict does not rest on the log reader.
+        from glasslog_api.verify.search.log_copies import CopyChooser
+
+        return CopyChooser(self.request.copies)
+
     def verify(self, model: StrPath, *, needs_weights: bool = True) -> VerifiedFiles:
         """Return the verdict on a model. Raises VerificationError unless it is verified, so no caller can miss that."""
         # 1. Decide what is asked for.
         request = self.request.require_weights(needs_weights)
 
-        task = _Task(request, parents=(), outcomes={})
-        result = self._run(model, task)
-        self.skipped = task.skipped
+        def judge(request: Request) -> _Result:
+            task = _Task(request, parents=(), outcomes={})
+            result = self._run(model, task)
+            self.skipped = task.skipped
+            return result
+
+        if request.copies.is_empty:
+            result = judge(request)
+        else:
+            result = self._chooser.judge(request, judge)
         if isinstance(result, VerificationError):
-            raise result
+            raise self._advise(result, model, request)
 
         notes = list(result.verdict.notes)
-        for commit in task.skipped:
+        for commit in self.skipped:
             notes.append(commit.sentence)
         verdict = replace(result.verdict, notes=tuple(notes))
         return replace(result, verdict=verdict)
+
+    def _advise(self, failure: VerificationError, model: StrPath, request: Request) -> VerificationError:
+        """Return a failure that names the trust policy and the allowlist, with next steps that suit the caller."""
+        reasons = list(failure.reasons)
+        is_unreachable = not request.copies.is_empty and self._chooser.is_unreachable
+        if is_unreachable and self._could_verify_offline(model, request):
+            reasons[0] = replace(reasons[0], next_step=f"{reasons[0].next_step}; or {_ADD_OFFLINE}")
+        if request.allowlist is not None:
+            # A next step has to name the keys of a rule instead of the command's options.
+            reasons = [advise_keys(reason) for reason in reasons]
+
+        advised = replace_reasons(failure, failure.status, reasons)
+        advised.trust_policy = describe_policy(request.policy).to_value()
+        advised.path = failure.path
+        advised.allowlist = failure.allowlist or request.allowlist
+        return advised
+
+    def _could_verify_offline(self, model: StrPath, request: Request) -> bool:
+        """Return whether permitting an offline verdict is all that it would take to get one."""
+        if not request.accepts_releases or self._options.log is not None or is_url(os.fspath(model)):
+            return False
+        if request.allowlist is not None and request.copies.named is not None:
+            return False  # An allowlist still uses a log that is named.
+        try:
+            location = resolve(model)
+        except OperatingError:
+            return False
+        return os.path.isfile(self._options.proof or _find_folder_proof(location) or locate_proof(location))  # noqa: PTH113  raises nothing
 
     def _run(self, model: StrPath, task: _Task) -> _Result:
         """Return the verdict on a model or a reference. An error at any step becomes a failure."""
@@ -143,7 +198,8 @@ class Verifier:
         except OperatingError as error:
             result = as_verdict(error)
         if isinstance(result, VerificationError):
-            return _complete_failure(result, task)
+            result.path = task.path
+            return result
 
         # The verdict also reports the commits that were skipped for the model's references, each of them once.
         skipped_by_commit = {skipped.commit: skipped for skipped in task.skipped}
@@ -227,10 +283,7 @@ class Verifier:
     def _verify_location(self, location: Location, snapshot: Snapshot | None, task: _Task) -> _Result:
         """Verify a folder or a file as a whole, or else as the parts that several pins of one commit cover."""
         task.path = location.path or location.text
-        if task.path not in self._files_by_path:
-            follows_links = task.request.follows_links or _is_in_private_cache(location)
-            self._files_by_path[task.path] = ModelFiles(location, self._on_progress, follow=follows_links)
-        files = self._files_by_path[task.path]
+        files = self._list_files(location, task.request)
 
         result = self._verify_files(files, snapshot, task)
         if isinstance(result, VerifiedFiles):
@@ -252,33 +305,43 @@ class Verifier:
         hides_others = self.loading is Loading.ISOLATED and is_by_name
         return verify_parts(files, result, task.request, verify_part, hides_others)
 
+    def _list_files(self, location: Location, request: Request) -> ModelFiles:
+        path = location.path or location.text
+        if path not in self._files_by_path:
+            follows_links = request.follows_links or _is_in_private_cache(location)
+            self._files_by_path[path] = ModelFiles(location, self._on_progress, follow=follows_links)
+        return self._files_by_path[path]
+
     def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> _Result:
         """Run steps 3 to 7 on files that are at hand."""
         request = task.request
-        known_objections = check_trust_files(request, files.location)
+        check_trust_files(request, files.location)
         proof = self._choose_proof(files.location, task)
 
         # 3 to 6. Find a release or pin that has these files, that the log does not refuse, and that meets the request.
-        with _judge(files, proof, request, known_objections) as outcome:
+        with _judge(files, proof, request, ()) as outcome:
             if isinstance(outcome, VerificationError):
                 return outcome
             candidate, _ = outcome
             notes = self._collect_notes(files, candidate, snapshot, task)
             verified = _describe_verified(outcome, files, snapshot, request, notes)
+            bases = _list_vouched_bases(candidate, request)
+        if request.log is None and not request.allows_offline:
+            return _explain_unasked_log(verified)
 
-        # 7. Under an allowlist, verify what the files make a loader fetch. This comes last, so that the files of a
-        #    refused model cannot make this machine download anything.
-        if request.allowlist is None or not candidate.match.references:
+        # 7. Verify what the files make a loader fetch. This comes last, so that the files of a refused model cannot
+        #    make this machine download anything.
+        if not candidate.match.references:
             return verified
         if any(parent.verdict.path == verified.verdict.path for parent in task.parents):
             return verified  # The references form a cycle, and this model's are already being verified.
-        checked = self._check_references(verified, task)
+        checked = self._check_references(verified, bases, task)
         task.has_disallowed_reference = any(reference.is_disallowed for reference in checked)
 
         # A rule may excuse a reference that failed, so the rules are applied again with those objections.
         reference_objections = [reference.objection for reference in checked if reference.objection is not None]
         if reference_objections:
-            with _judge(files, proof, request, known_objections + reference_objections) as outcome:
+            with _judge(files, proof, request, reference_objections) as outcome:
                 if isinstance(outcome, VerificationError):
                     return _fail_for_references(outcome, checked)
                 verified = _describe_verified(outcome, files, snapshot, request, notes)
@@ -301,20 +364,17 @@ class Verifier:
         if not task.is_reference:
             made_from = list_values(self._options.made_from)
             notes += _recompute_derivation(files, candidate, made_from)
-        if task.request.allowlist is None:
-            # Step 7 will not run, so the user is told what the verdict does not cover.
-            for reference in candidate.match.references:
-                notes.append(note_uncovered(reference.sentence))
         return notes
 
-    def _check_references(self, verified: VerifiedFiles, task: _Task) -> list[CheckedReference]:
+    def _check_references(
+        self, verified: VerifiedFiles, bases: Sequence[CitedBase], task: _Task
+    ) -> list[CheckedReference]:
         """Verify each reference of a model, as a task of its own."""
-        # Imported late, so that only a verdict under an allowlist rests on them.
-        from glasslog_api.verify.allowlist_file import drop_model_options
+        # Imported late, so that only the verdict on a model with references rests on it.
         from glasslog_api.verify.rules.references import Failure, check_references
 
         def verify_reference(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
-            request = drop_model_options(task.request).require_weights(needs_weights)
+            request = task.request.drop_model_options().require_weights(needs_weights)
             subtask = _Task(request, parents=[*task.parents, verified], outcomes=task.outcomes)
             result = self._run(target, subtask)
             if isinstance(result, VerifiedFiles):
@@ -324,7 +384,34 @@ class Verifier:
 
         references = verified.candidate.match.references
         depth = len(task.parents)
-        return check_references(references, verify_reference, depth, task.outcomes)
+        find_cited = partial(self._find_cited, bases, task.request)
+        return check_references(references, verify_reference, find_cited, depth, task.outcomes)
+
+    def _find_cited(
+        self, bases: Sequence[CitedBase], request: Request, reference: LoaderReference, target: str | None
+    ) -> CitedFiles | None:
+        """Return the files that a loader would take as an adapter's base, if they are those of a cited base."""
+        from glasslog_api.verify.rules.cited_bases import BASE_FIELD, CitedFiles, compare_with_cited
+
+        if not bases or reference.field != BASE_FIELD:
+            return None
+        if target is None:
+            return CitedFiles(None)  # such as a path on the author's machine, so the user has to supply the base
+        try:
+            with translate_errors():
+                return compare_with_cited(self._list_files(self._fetch_base(target, request), request), bases)
+        except OperatingError:
+            return None  # The ordinary verdict on the reference reports the cause.
+
+    def _fetch_base(self, target: str, request: Request) -> Location:
+        """Return the files that a loader takes from a path, or from the branch of a repository as it is now."""
+        if find_hub_repository(target) is None:
+            return resolve(target)
+        from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
+
+        alternatives = [replace(demands, scope=Scope(is_partial=True)) for demands in request.alternatives]
+        unpinned = replace(request, log=None, alternatives=alternatives)
+        return SnapshotFinder(target, unpinned, is_locked=False, may_download=not self._is_cache_only).find().location
 
 
 # --- step 1: the request ---
@@ -347,8 +434,13 @@ def _resolve_request(options: Options) -> Request:
     if not requirements.wanted:
         refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
     policy = require_policy(options.policy)
-    log = choose_log(options.log, policy, offline=options.offline)
-    return Request(policy, log, options.follow_links, [requirements])
+    return Request(
+        policy=policy,
+        copies=find_copies(options.log, policy, offline=options.offline),
+        allows_offline=options.offline,
+        follows_links=options.follow_links,
+        alternatives=[requirements],
+    )
 
 
 def _find_request_problem(request: Request) -> VerificationError | None:
@@ -364,6 +456,15 @@ def _find_request_problem(request: Request) -> VerificationError | None:
 def _explain_missing_log() -> VerificationError:
     reason = Reason("no-log", "pins are only in the log, and no log is given", "name the log with --log ADDRESS")
     return VerificationError(UNDETERMINED, [reason])
+
+
+def _explain_unasked_log(verified: VerifiedFiles) -> VerificationError:
+    """Return the lack of a verdict on files that match their proof file, which the caller did not say is enough."""
+    fact = "the files match their proof file, but no log was asked about withdrawals"
+    step = f"name a node or mirror with --log ADDRESS; or {_ADD_OFFLINE}"
+    verdict = verified.verdict
+    reasons = [Reason("no-log", fact, step)]
+    return VerificationError(UNDETERMINED, reasons, verdict.release, objections=verdict.objections)
 
 
 # --- steps 3 to 6: the files, the log and the requirements ---
@@ -426,6 +527,15 @@ def _judge_offline(files: ModelFiles, proof: StrPath | None, request: Request, k
     return select_rule(find_evidence, files, request, known)
 
 
+def _list_vouched_bases(candidate: Candidate, request: Request) -> Sequence[CitedBase]:
+    """Return the bases that a reference may be. An allowlist has none: what none of its rules allows is refused."""
+    if request.allowlist is not None or not candidate.match.references:
+        return ()
+    from glasslog_api.verify.rules.cited_bases import list_cited_bases
+
+    return list_cited_bases(candidate.evidence.claims, candidate.attested)
+
+
 def _recompute_derivation(files: ModelFiles, candidate: Candidate, made_from: Sequence[str]) -> list[str]:
     """Check that the weights follow from the models of ``--made-from``, and return the notes that say so."""
     if not made_from:
@@ -463,11 +573,14 @@ def _add_references(verified: VerifiedFiles, checked: Sequence[CheckedReference]
     """Return a verdict that also lists the model's references, and has the files of those that were verified."""
     descriptions: list[dict[str, Any]] = []
     referenced: list[VerifiedFiles] = []
+    notes = list(verified.verdict.notes)
     for reference in checked:
         descriptions += reference.describe()
         if reference.verified is not None:
             referenced.append(reference.verified)
-    verdict = replace(verified.verdict, references=tuple(descriptions))
+        if reference.cited is not None and reference.cited.path is None:
+            notes.append(f"{reference.reference.sentence}. It is not on this machine: verify the base that you load.")
+    verdict = replace(verified.verdict, references=tuple(descriptions), notes=tuple(notes))
     return replace(verified, verdict=verdict, referenced=referenced)
 
 
@@ -480,18 +593,3 @@ def _fail_for_references(failure: VerificationError, checked: Sequence[CheckedRe
     else:
         status = UNDETERMINED  # If a reference merely has no verdict, the model has none either (VD6).
     return replace_reasons(failure, status, failure.reasons)
-
-
-def _complete_failure(failure: VerificationError, task: _Task) -> VerificationError:
-    """Return a failure that names the trust policy, the allowlist and the model's path."""
-    request = task.request
-    if request.allowlist is not None:
-        from glasslog_api.verify.rules.rule_conditions import advise_keys
-
-        # Under an allowlist, a next step has to name the keys of a rule instead of the command's options.
-        reasons = [advise_keys(reason) for reason in failure.reasons]
-        failure = replace_reasons(failure, failure.status, reasons)
-    failure.trust_policy = describe_policy(request.policy).to_value()
-    failure.path = task.path
-    failure.allowlist = failure.allowlist or request.allowlist
-    return failure

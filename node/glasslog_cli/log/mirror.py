@@ -52,6 +52,7 @@ _Policy = Annotated[
 ]
 _SITE_HELP = "Add the explorer, a web page that browses and verifies the mirror. Later runs keep it up to date."
 _COPIES_HELP = "A file of NAME ADDRESS lines: other copies that the explorer compares with. Implies --site."
+_PUBLIC_HELP = "The address at which you serve this mirror. It goes into a single-operator log's trust policy."
 _Site = Annotated[bool, typer.Option("--site", help=_SITE_HELP)]
 _Copies = Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)]
 
@@ -155,9 +156,14 @@ def export(
     policy: _Policy = None,
     site: _Site = False,
     copies: _Copies = None,
+    public: Annotated[str | None, typer.Option(metavar="URL", help=_PUBLIC_HELP)] = None,
     json: JsonFlag = False,
 ) -> None:
     """Write a node's published log as static files, or add what is new since the last run."""
+    if public is not None:
+        from glasslog_cli.log.trust_policy import write_public_address
+
+        write_public_address(policy, public)
     _run(replica, folder, policy, copies, site=site, json=json)
 
 

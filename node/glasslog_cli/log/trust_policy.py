@@ -17,11 +17,12 @@ from glasslog.text.plurals import count_of
 from glasslog.trust.policy import BFT_GROUP, Policy, select_validators, write_addresses
 from glasslog_api.policy_update import compare_epochs, follow_epochs, review_earlier_epochs
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import print_document, print_json, print_line
+from glasslog_cli.output import print_document, print_error, print_json, print_line
 from glasslog_host.errors import refuse
+from glasslog_host.files.file_io import write_atomically
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.trust_files import read_policy_file
+from glasslog_reader.trust_files import load_policy, read_policy_file
 
 _ADDRESS = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a policy
 
@@ -199,6 +200,29 @@ def export_policy(
     if validator is not None:  # for tools that require every listed log to sign
         written = replace(written, logs=(written.logs[names.index(validator)],))
     print_document(written.format().decode())
+
+
+def write_public_address(path: Path | None, url: str) -> None:
+    """Write the address of a single operator's log into its trust policy, so that readers need no ``--log``.
+
+    Raises:
+        OperatingError: TRUST-02, the URL is invalid, or this is no such policy; as ``load_policy``; FILE-08.
+    """
+    if not _ADDRESS.fullmatch(url):
+        refuse("TRUST-02", f"{url!r} is not an http or https URL", "write it as https://log.acme.example")
+    if path is None:
+        refuse("TRUST-02", "there is no trust policy to write the address into", "add --policy FILE")
+    policy = load_policy(path, witnesses=True)
+    operator, *others = select_validators(policy).bft().members
+    if others:
+        command = format_command("log", "policy", "export", policy=path, address=f"MEMBER={url}")
+        fact = f"{path} has an address for each of its {1 + len(others)} validators"
+        refuse("TRUST-02", fact, f"leave out --public, and write a policy with this address for one: `{command}`")
+
+    addressed = write_addresses(policy, {operator.name: url})
+    if addressed != policy:
+        write_atomically(path, addressed.format())
+        print_error(f"{path} now has the address {url}. Give it to everybody who verifies your models again.")
 
 
 def _read_address(text: str) -> tuple[str, str]:

@@ -25,7 +25,7 @@ from glasslog_host.files.last_checkpoint import locate_last_checkpoint, read_las
 from glasslog_host.http.http_messages import NoResponseError
 from glasslog_node.config import NodeConfig
 from glasslog_reader.checkpoint_files import read_checkpoint
-from glasslog_reader.seen_log import read_seen_checkpoints
+from glasslog_reader.seen_state import read_states
 from glasslog_reader.sources import open_side
 from glasslog_reader.witnessing.feeder import WitnessClient
 from glasslog_store.backup import count_waiting
@@ -83,7 +83,10 @@ def read_surviving(config: NodeConfig, log: Ledger, origin: str) -> list[Source]
         last = locate_last_checkpoint(config.data)
         found.append(replace(read_source(str(last)), advice=_advise_giving_up(last)))
     keys = ([each.log_key or b"" for each in epoch.members.validators] for epoch in log.epochs())
-    for path, note in read_seen_checkpoints(origin, keys).items():
+    for path, state in read_states(origin, keys).items():
+        if not state.checkpoint:
+            continue
+        note = state.checkpoint.encode()
         found.append(Source(f"the state of `verify` in {path}", note, advice=_advise_giving_up(path)))
     return found
 

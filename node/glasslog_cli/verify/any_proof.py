@@ -70,7 +70,7 @@ class _RecordOptions:
     {
         "Models": "publisher pinned_by trust allowlist hub_cache warn_only log offline strict max_age proof made_from",
         "Which files": "partial allow_missing weights_only follow_links",
-        "Requirements for a model": "name license require allow_self_reported",
+        "Requirements for a model": "name license require allow_self_reported accept",
         "Other proofs": "statement root content text_url key keys step",
         "Record proofs": "kind value digest normal normal_field",
     }
@@ -121,13 +121,12 @@ def command(  # noqa: PLR0913  one parameter for each option
 ) -> None:
     """Verify a downloaded model, or any proof file.
 
-    For a model, this checks that every file is exactly what --publisher released, using the glasslog.proof in its
-    folder and your trust policy. It works offline; add --log to check also that the release was not withdrawn,
-    and to be warned of a withdrawn base model, a suspended publisher or a failed test.
+    For a model, this checks that every file is exactly what --publisher released, and asks the log whether the release
+    or anything that it was made from was withdrawn. With --offline, it relies on the model's glasslog.proof instead.
 
     For a public model that was pinned, give --pinned-by instead. With --allowlist, the rules in that file decide.
     A command after -- replaces this process if the model is verified. In its words, {} stands for the verified path.
-    With isolate = true in the allowlist, the command can load models by name, and finds only verified ones.
+    Under an allowlist, the command can load models by name, and finds only verified ones.
 
     Other files are recognised by their content: proof bundles, signed checkpoints, SCITT receipts, disclosures,
     reports, run journals, and proofs of a tensor, record or training step. The command says if it needs more input.
@@ -152,8 +151,8 @@ def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOption
     # With an allowlist, status 0 must mean that a rule allows the model, even if a valid proof was put in its place.
     has_allowlist = bool(os.environ.get("GLASSLOG_ALLOWLIST"))
     if file is not None and not has_allowlist:
-        if options.keys() == {"log"} and _is_bundle(file):
-            _verify_file(file, replace(given, log=model_options.log))
+        if options.keys() - {"max_age"} == {"log"} and _is_bundle(file):
+            _verify_file(file, replace(given, log=model_options.log, max_age=model_options.max_age))
         if not (options.keys() - {"offline"} or _is_model(file)):
             _verify_file(file, given)
     # Imports create many objects that stay alive, and collecting every 700 of them would search them again and again.
@@ -304,6 +303,7 @@ class _ProofInput:
     data: bytes = b""
     what: str = ""
     log: str | None = None
+    max_age: float | None = None
     text_url: str | None = None
     verbose: bool = False
 
@@ -538,7 +538,8 @@ def _verify_bundle(given: _ProofInput) -> Outcome:
     from glasslog_api.verify.single_bundle import verify_single_bundle
     from glasslog_cli.verify.bundle_output import bundle_to_json, describe_bundle
 
-    verified, is_checked = verify_single_bundle(given.data, given.trusted, given.log), given.log is not None
+    verified = verify_single_bundle(given.data, given.trusted, given.log, given.max_age)
+    is_checked = given.log is not None
     return bundle_to_json(verified, revocation_checked=is_checked), describe_bundle(
         verified, revocation_checked=is_checked
     )

@@ -22,6 +22,7 @@ from glasslog_artifacts.progress import show_stages
 from glasslog_cli.output import format_row, print_error, print_json, print_line
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model import WARN_ONLY
+from glasslog_cli.verify.model_verdict import name_success
 from glasslog_host.errors import OperatingError, refuse
 
 type _Verdict = VerifiedModel | VerificationError
@@ -75,7 +76,7 @@ def verify_hub_cache(to_run: Sequence[str], options: Options, *, json: bool, war
     is_log_unusable = not allowed and UNDETERMINED in map(_read_status, verdicts.values())
     if to_run and not is_log_unusable:
         failed = [(_read_commit(key), each) for key, each in verdicts.items() if isinstance(each, VerificationError)]
-        command.start_isolated(to_run, *order_snapshots(allowed, failed, verifier.request))
+        command.start_isolated(to_run, *order_snapshots(allowed, failed, verifier.last_request))
     raise typer.Exit(0 if warn_only else status)
 
 
@@ -88,7 +89,7 @@ def _prepare_command(verifier: Verifier, to_run: Sequence[str], *, warn_only: bo
         _fail_for_all(error)
     if not request.isolates:
         fact = "with --hub-cache, only an isolated command is kept from loading a refused model"
-        refuse("VERIFY-06", fact, "use an allowlist with isolate = true above its first rule, or leave out the command")
+        refuse("VERIFY-06", fact, "use an allowlist that does not set isolate = false, or leave out the command")
     verifier.loading = command.choose_loading(to_run, request, warn_only=warn_only)
 
 
@@ -143,7 +144,7 @@ def _shorten(address: str) -> str:
 
 def _print_verdict(address: str, verdict: _Verdict) -> None:
     if isinstance(verdict, VerifiedModel):
-        print_line(f"VERIFIED: {address}", verdict="warn" if verdict.warnings else "pass")
+        print_line(f"{name_success(verdict)}: {address}", verdict="warn" if verdict.warnings else "pass")
         rule = "" if verdict.allowlist is None else f", under rule {verdict.allowlist.rule}"
         print_line(f"  as {name_attested(verdict)}{rule}")
     else:

@@ -33,15 +33,18 @@ class ModelOptions:
     ] = None
     log: Annotated[
         str | None,
-        typer.Option(metavar="PATH|URL", help="Look it up in this log, which also shows withdrawals and revoked keys."),
+        typer.Option(metavar="PATH|URL", help="The log to ask. Default: the context's, then the policy's addresses."),
     ] = None
     offline: Annotated[
-        bool, typer.Option("--offline", help="Use only the proof file, even if the context has a log.")
+        bool, typer.Option("--offline", help="Ask no log, and rely on the proof file, which shows no later withdrawal.")
     ] = False
     name: Annotated[str | None, typer.Option(metavar="NAME[@VERSION]", help="The name that the model must have.")] = (
         None
     )
-    license: Annotated[list[str] | None, typer.Option(metavar="SPDX", help="A licence that you accept.")] = None
+    license: Annotated[
+        list[str] | None,
+        typer.Option(metavar="SPDX", help="A licence that the model and its ancestors may have."),
+    ] = None
     require: Annotated[
         list[str] | None,
         typer.Option(metavar="run,evaluation,replay", help="What the lineage must include, separated by commas."),
@@ -53,11 +56,19 @@ class ModelOptions:
             help="With --require: accept a run from which only self-reported steps lead to the model.",
         ),
     ] = False
-    strict: Annotated[bool, typer.Option("--strict", help="Refuse the model if there is any warning.")] = False
+    accept: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="INDEX", help="Accept the objection at this log index, or one without an index by its code."
+        ),
+    ] = None
+    strict: Annotated[
+        bool, typer.Option("--strict", help="Refuse on any warning too, such as a single validator's flag.")
+    ] = False
     max_age: Annotated[
         float | None,
         typer.Option(
-            metavar="SECONDS", min=1, help="Give no verdict from an older checkpoint. Default: warn after a day."
+            metavar="SECONDS", min=1, help="Give no verdict from an older checkpoint. Default: a day; no limit offline."
         ),
     ] = None
     weights_only: Annotated[

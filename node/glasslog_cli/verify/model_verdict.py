@@ -48,9 +48,14 @@ def _row(label: str, text: str) -> str:
     return format_row(label, text, _LABEL_COLUMNS)
 
 
+def name_success(model: VerifiedModel) -> str:
+    """Return the first words of the verdict on a verified model."""
+    return "VERIFIED" if model.withdrawals_checked else "VERIFIED offline"
+
+
 def describe_success(model: VerifiedModel, *, verbose: bool) -> Iterator[str]:
     """Yield the lines of the verdict on a verified model."""
-    yield f"VERIFIED: {name_attested(model)}"
+    yield f"{name_success(model)}: {name_attested(model)}"
     for warning in model.warnings:
         yield _row("WARNING", f"{warning.fact} [{warning.code}]. Next: {warning.next_step}")
     if model.allowlist is not None:
@@ -164,7 +169,7 @@ def _describe_hub_base(base: PinnedBaseFacts) -> str:
 
 def _describe_withdrawals(model: VerifiedModel) -> str:
     if not model.withdrawals_checked:
-        return "not checked offline; add --log ADDRESS"
+        return "not checked offline; only the log shows a later one"
     related = (Code.SOURCE_WITHDRAWN, Code.OTHER_PUBLISHER_WITHDREW, *NOTES_OF_WITHDRAWALS)
     searched = f"in {model.origin} as of {model.as_of}"
     if any(objection["code"] == Code.UNREADABLE_WITHDRAWAL for objection in model.objections):

@@ -34,7 +34,7 @@ _MOVING = "moving"  # lists the new files while they are moved into an existing 
 class NewLog:
     """The choices for a new log. An address that is None gets a free port on loopback.
 
-    The checkpoint keys go into ``token``, if there is one.
+    The checkpoint keys go into ``token``, if there is one. ``public`` is the URL at which readers find the log.
     """
 
     name: str
@@ -42,6 +42,7 @@ class NewLog:
     bind: str | None = None
     public_bind: str | None = None
     token: NewTokenKeys | None = None
+    public: str | None = None
 
 
 def create_log(folder: Path, governance: Governance, log: NewLog, created_ms: int) -> NetworkGenesis:
@@ -134,7 +135,7 @@ def choose_settings(bind: str | None, public_bind: str | None) -> NodeSettings:
 def _bootstrap(
     folder: Path, governance: Governance, log: NewLog, settings: NodeSettings, created_ms: int, *, has_key: bool
 ) -> NetworkGenesis:
-    details = MemberDetails(log.name, Role.VALIDATOR, log.jurisdiction, settings.listen, waives=True)
+    details = MemberDetails(log.name, Role.VALIDATOR, log.jurisdiction, settings.listen, log.public, waives=True)
     card, _ = create_member(folder, governance, details, created_ms, has_governance_key=has_key, token=log.token)
     cards = {log.name: card}
     genesis = make_genesis(log.name, [card])

@@ -108,6 +108,10 @@ class ModelFiles:
         found = [self._read_fetched(version, wanted) for version in self._searched_versions]
         return SearchKeys.of(found[0], list(dict.fromkeys(each.content_root for each in found)))
 
+    def list_model_files(self) -> Collection[str]:
+        """Return the files that hold the tensors of the content root. Call ``identify`` first."""
+        return self._read_fetched(self._searched_versions[0], _FAST_DIGESTS).model_files
+
     def add_sha256(self, keys: SearchKeys, attested: Iterable[File]) -> SearchKeys:
         """Return the keys with SHA-256. The files are read again, unless ``attested`` has both digests of each.
 

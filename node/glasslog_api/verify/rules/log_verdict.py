@@ -7,13 +7,14 @@ handled in the same way: the one verdict is repeated on a view of the log that h
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import cast
 
-from glasslog.claims.verdict.objections import Code, Level, Objection
+from glasslog.claims.verdict.objections import Level, Objection
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.network_members import CompromiseNotice
@@ -23,12 +24,13 @@ from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
+from glasslog_api.verify.rules.checkpoint_age import find_age_problem
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.selection import Find, Outcome, select_rule
 from glasslog_api.verify.search.download_search import DownloadSearch
 from glasslog_api.verify.search.evidence import Evidence, Wanted
-from glasslog_api.verify.search.log_search import LogSearch
-from glasslog_host.errors import OperatingError
+from glasslog_api.verify.search.log_search import LogSearch, is_current
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.log_view import LogView
 from glasslog_reader.lookup import Lookup
 from glasslog_reader.searching.log_entry import Entry, is_publisher
@@ -42,15 +44,35 @@ _OBJECTING_TYPES = frozenset(
     uri for kind in (CompromiseNotice, Admission, Replay, GradedFinding) for uri in kind.type_uris()
 )
 _OBJECTING_QUERIES = (Query(types=_OBJECTING_TYPES), Query(type_prefix=WITHDRAWAL_PREFIX))
+_CATCH_UP_SECONDS = 2.0  # an honest validator can publish a checkpoint a moment later than another one
+_POLL_SECONDS = 0.25
 _UNPLANNED_BUNDLES_MAX = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
 
 
 @contextmanager
 def open_log(request: Request) -> Generator[LogJudge]:
-    """Open the request's log. Raises as ``open_lookup`` and ``check_trust``."""
-    assert request.log is not None, "the caller has chosen a log"
-    with LogView(request.log, request.policy.path) as view:
-        yield LogJudge(request, view)
+    """Open the request's copy of the log.
+
+    Raises:
+        OperatingError: LOOKUP-04, it is shorter than it must be; as ``open_lookup`` and ``check_trust``.
+    """
+    copy = request.log
+    assert copy is not None, "the caller has chosen a copy"
+    copy.is_asked = True
+    deadline = time.monotonic() + _CATCH_UP_SECONDS
+    while True:
+        with LogView(copy.address, request.policy.path) as view:
+            log = LogJudge(request, view)
+            size = log.signed.size
+            if size >= copy.size:
+                copy.size = size
+                copy.is_opened = True
+                yield log
+                return
+        if time.monotonic() >= deadline:
+            fact = f"{copy.address} serves {size:,} items, although the log has at least {copy.size:,}"
+            refuse("LOOKUP-04", fact, "try again later")
+        time.sleep(_POLL_SECONDS)
 
 
 class LogJudge:
@@ -99,12 +121,21 @@ class LogJudge:
         if seen.size > self.signed.size:
             outcome = views.judge_lagging(outcome, seen)
         if isinstance(outcome, VerificationError):
-            return outcome
+            return self._doubt_absence(outcome)
         candidate, used = outcome
         if search.measure_sha256(candidate.attested, candidate.evidence, seen):
             return self.judge(search, files, known)
         evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
         return replace(candidate, evidence=evidence), used
+
+    def _doubt_absence(self, failure: VerificationError) -> VerificationError:
+        """Return the failure, but without a verdict if an old copy merely lacks the model's release or pin."""
+        if not _is_absence(failure) or is_current(self.witnessed):
+            return failure
+        problem = find_age_problem(self.witnessed.time_ms, self.request.max_age)
+        if problem is None:
+            return failure
+        return replace_reasons(failure, UNDETERMINED, [problem, *failure.reasons])
 
     def prepare_verdicts(self) -> Callable[[LogSearch, Sequence[Objection]], Outcome]:
         """Return a function that gives the outcome of ``judge`` without files, for many models.
@@ -159,7 +190,7 @@ class _Views:
         candidate, used = outcome
         known = {(each.code, each.indices): each for each in candidate.objections}
         for each in found:
-            if each.level is Level.WARNING and each.code is not Code.STALE_CHECKPOINT:
+            if each.level is not Level.NOTE:
                 known.setdefault((each.code, each.indices), each)
         by_level = sorted(known.values(), key=lambda objection: list(Level).index(objection.level))
         return replace(candidate, objections=by_level), used
@@ -170,7 +201,7 @@ class _Views:
         sizes = f"this copy of the log has {signed.size:,} items, and this machine has seen {seen.size:,}"
         step = f"use a current node or mirror, or try again later; {seen.restore_step}"
         if isinstance(outcome, VerificationError):
-            if outcome.status != REFUSED or outcome.release is not None or outcome.pin is not None:
+            if not _is_absence(outcome):
                 return outcome  # an old copy can still refuse
             fact = f"{sizes}, which may include an approval of this model"
             return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", fact, step))
@@ -223,6 +254,11 @@ class _Views:
             return replace(evidence, candidates=kept) if kept else self._of_witnessed.find(wanted, demands)
 
         return find
+
+
+def _is_absence(failure: VerificationError) -> bool:
+    """Return whether a model was refused because no release or pin of it was found."""
+    return failure.status == REFUSED and failure.release is None and failure.pin is None
 
 
 def _list_stores(search: LogSearch) -> list[VerdictStore]:

@@ -1,4 +1,4 @@
-"""Verify what a model's files make a loader fetch, under the model's allowlist (specs/reference/allowlist.md)."""
+"""Verify what a model's files make a loader fetch, under the model's own rules (specs/reference/verifying.md)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from glasslog.claims.verdict import objections
 from glasslog.claims.verdict.objections import Objection
 from glasslog_api.verify.result import REFUSED, VerificationError, name_attested
+from glasslog_api.verify.rules.requirements import OR_ACCEPT
 from glasslog_artifacts.hub.hub_addresses import find_hub_repository
 from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
+    from glasslog_api.verify.rules.cited_bases import CitedFiles
     from glasslog_api.verify.start.accepted_model import VerifiedFiles
 
 
@@ -27,6 +29,7 @@ class Failure(NamedTuple):
 
 type Outcomes = dict[tuple[str, bool], VerifiedFiles | Failure]
 type Verify = Callable[[str, bool], VerifiedFiles | Failure]
+type FindCited = Callable[[LoaderReference, str | None], CitedFiles | None]
 
 DEPTH_MAX = 4  # an adapter, its base, that model's code, and one more
 REFERENCES_MAX = 64  # different ones for one model, at all depths together
@@ -37,7 +40,7 @@ _ASK_AUTHOR = "ask for a model that has these files in its own folder"
 class CheckedReference:
     """A reference with its verdict. One that is not allowed has an ``objection``, and a status in place of 0.
 
-    ``is_disallowed`` is as in ``Failure``.
+    ``is_disallowed`` is as in ``Failure``. ``cited`` is set if the model's own lineage vouches for it.
     """
 
     reference: LoaderReference
@@ -46,31 +49,56 @@ class CheckedReference:
     objection: Objection | None = None
     status: int = 0
     is_disallowed: bool = False
+    cited: CitedFiles | None = None
 
     def describe(self) -> Iterator[dict[str, Any]]:
         """Yield the items of ``VerifiedModel.references`` for this reference, and for those behind it."""
-        verdict = None if self.verified is None else self.verified.verdict
-        yield {
+        item = {
             "reference": self.target,
             "file": self.reference.file,
             "field": self.reference.field,
             "named_by": None,
-            "verified": verdict is not None,
-            "verified_as": None if verdict is None else name_attested(verdict),
-            "path": None if verdict is None else str(verdict.path),
         }
-        for further in () if verdict is None else verdict.references:
-            yield further | {"named_by": further["named_by"] or self.target}
+        if self.cited is not None and self.cited.path is not None:
+            yield item | {"verified": True, "verified_as": self.cited.title, "path": str(self.cited.path)}
+        elif self.verified is None:
+            yield item | {"verified": False, "verified_as": None, "path": None}
+        else:
+            verdict = self.verified.verdict
+            yield item | {"verified": True, "verified_as": name_attested(verdict), "path": str(verdict.path)}
+            for further in verdict.references:
+                yield further | {"named_by": further["named_by"] or self.target}
 
 
 def check_references(
-    references: Sequence[LoaderReference], verify: Verify, depth: int, outcomes: Outcomes
+    references: Sequence[LoaderReference], verify: Verify, find_cited: FindCited, depth: int, outcomes: Outcomes
 ) -> list[CheckedReference]:
     """Return a verdict on each reference of a model that is itself ``depth`` references away from the first one.
 
     ``verify`` takes a target and whether it must have weights. ``outcomes`` collects its results at all depths.
+    ``find_cited`` returns a target's files if they are those of a base that the model's lineage cites.
     """
-    return [_check(reference, verify, depth, outcomes) for reference in references]
+    checked: list[CheckedReference] = []
+    for reference in references:
+        target = _locate(reference)
+        cited = find_cited(reference, target)
+        if cited is None:
+            checked.append(_check(reference, verify, depth, outcomes))
+            continue
+        checked.append(CheckedReference(reference, target or reference.value, cited=cited))
+        # The citation covers the base's own files, and not what those make a loader fetch.
+        checked += [_check(further, verify, depth + 1, outcomes) for further in cited.references]
+    return checked
+
+
+def _locate(reference: LoaderReference) -> str | None:
+    """Return the path or the Hub's address that a loader would open; None if the reference is neither."""
+    # Loaders try a name as a path first, so a folder called ORG/NAME in the working directory takes its place.
+    if os.path.lexists(reference.value):
+        return os.path.abspath(reference.value)  # noqa: PTH100  must not follow links
+    if find_hub_repository(reference.address) is None:
+        return None
+    return reference.address
 
 
 def list_objections(checked: Sequence[CheckedReference]) -> list[Objection]:
@@ -79,11 +107,9 @@ def list_objections(checked: Sequence[CheckedReference]) -> list[Objection]:
 
 
 def _check(reference: LoaderReference, verify: Verify, depth: int, outcomes: Outcomes) -> CheckedReference:
-    # Loaders try a name as a path first, so a folder called ORG/NAME in the working directory takes its place.
-    is_local = os.path.lexists(reference.value)
-    target = os.path.abspath(reference.value) if is_local else reference.address or reference.value  # noqa: PTH100  must not follow links
-    if not is_local and find_hub_repository(reference.address) is None:
-        return reject_unsupported(reference, target)
+    target = _locate(reference)
+    if target is None:
+        return reject_unsupported(reference, reference.address or reference.value)
     if (key := (target, reference.is_model)) not in outcomes:
         if depth >= DEPTH_MAX or len(outcomes) + depth >= REFERENCES_MAX:
             limits = f"at most {REFERENCES_MAX} references are verified, to a depth of {DEPTH_MAX}"
@@ -97,13 +123,13 @@ def _check(reference: LoaderReference, verify: Verify, depth: int, outcomes: Out
                     del outcomes[behind]
     if not isinstance(outcome := outcomes[key], Failure):
         return CheckedReference(reference, target, outcome)
-    rejected = reject_reference(reference, target, outcome.error, is_local=is_local)
+    rejected = reject_reference(reference, target, outcome.error, is_local=target != reference.address)
     return replace(rejected, is_disallowed=outcome.is_disallowed)
 
 
 def reject_unsupported(reference: LoaderReference, target: str) -> CheckedReference:
     """Return the verdict on a reference that is neither an existing path nor a model on the Hub."""
-    cause = f"{target} is not a model repository, so no rule can allow it"
+    cause = f"{target} is not a model repository, so nobody can vouch for it"
     if reference.address is None:
         cause = "that is neither a path on this machine nor a model on the Hub"
     return _reject(reference, target, cause, _ASK_AUTHOR)
@@ -114,12 +140,12 @@ def reject_reference(
 ) -> CheckedReference:
     """Return the verdict on a reference whose target did not verify."""
     reason = failure.reasons[0]
-    cure = reason.next_step.partition(objections.OR_EXCUSE_REFERENCE)[0]  # the objection adds that again
+    cure = reason.next_step.partition(OR_ACCEPT)[0]  # the refusal of this model says how to accept the reference
     if failure.status != REFUSED:
         return _reject(reference, target, f"that could not be verified: {reason.fact}", cure, failure.status)
     if failure.pin is None and failure.release is None and not is_local:
-        cure = f"do not load it yet; have an author in a rule's pinned_by run `{format_command('pin', target)}`"
-    return _reject(reference, target, f"no rule allows that: {reason.fact}", cure)
+        cure = f"do not load it yet; have an author whose pins you accept run `{format_command('pin', target)}`"
+    return _reject(reference, target, f"that is not allowed: {reason.fact}", cure)
 
 
 def _reject(reference: LoaderReference, target: str, cause: str, cure: str, status: int = REFUSED) -> CheckedReference:

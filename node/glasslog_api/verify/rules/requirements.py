@@ -4,27 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from glasslog.allowlist import ACCEPTABLE_CODES, Rule
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease
-from glasslog.claims.verdict.objections import Level, Objection
+from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.text.pasted_text import clean_name, clean_value
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.result import Reason
-from glasslog_api.verify.rules.own_licence import check_own_licence
+from glasslog_api.verify.rules.rule_conditions import RuleConditions
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.start.facts import list_evaluations
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_reader.trusted_examiners import read_trust
 
-if TYPE_CHECKING:
-    from glasslog_api.verify.rules.rule_conditions import RuleConditions
+type Accept = int | str | Sequence[int | str]
 
+OR_ACCEPT = "; or, if you have checked it, "
+_CODES_WITHOUT_INDEX = (Code.OUTSIDE_REFERENCE.value, Code.INCOMPLETE_SEARCH.value)
 REQUIREMENTS = ("run", "evaluation", "replay")
 NO_AUTHOR = "no publisher was given, and the model's own files cannot be trusted to name it"
 NAME_AUTHOR = (
@@ -41,11 +42,13 @@ def split_name(text: str) -> tuple[str, str | None]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Requirements:
-    """What a release or pin must satisfy: the options of ``verify``, or one rule of an allowlist with those options.
+    """What a release or pin must satisfy: one rule, with the options of ``verify`` that tighten it.
 
-    ``accepted`` are all authors whom the caller relies on, and ``conditions`` are what only a rule can ask for.
+    The rule, in ``conditions``, is one of an allowlist's. Without an allowlist, the options make it.
+    ``accepted`` are the authors on whom the rule relies. ``vetoers`` are further ones whose objections count.
     ``releasers`` are other rules' publishers, whose releases show what a pinned model was made from (PN5).
     ``trust`` has the examiners whose results count besides the validators'.
+    ``may_accept`` is false if the caller has set aside the objections that the rule accepts.
     ``needs_weights`` is false for a repository from which a loader takes only code or a tokenizer.
     """
 
@@ -54,16 +57,16 @@ class Requirements:
     accepted: tuple[str, ...]
     name: str | None
     version: str | None
-    licenses: tuple[str, ...]
     required: frozenset[str]
     allows_self_reported: bool
     is_strict: bool
     max_age: float | None
     scope: Scope
+    conditions: RuleConditions
     trust: tuple[str, ...] = ()
+    vetoers: tuple[str, ...] = ()
     releasers: tuple[str, ...] = ()
-    accepted_warnings: tuple[str, ...] = ()
-    conditions: RuleConditions | None = None
+    may_accept: bool = True
     needs_weights: bool = True
 
     @classmethod
@@ -77,6 +80,7 @@ class Requirements:
         licenses: OneOrMany | None,
         require: OneOrMany | None,
         allow_self_reported: bool,
+        accept: Accept | None,
         strict: bool,
         max_age: float | None,
         scope: Scope,
@@ -99,6 +103,15 @@ class Requirements:
             refuse("VERIFY-06", f"{quote(name)} is not NAME or NAME@VERSION", "correct --name")
         if max_age is not None and not max_age >= 1:  # also true for NaN, which would accept any age
             refuse("VERIFY-06", f"the maximum age is {max_age:g} seconds", "give at least 1, or leave it out")
+        indices, codes = _parse_accepted(accept)
+        rule = Rule(
+            number=None,
+            publishers=publishers,
+            pinned_by=pinners,
+            licenses=tuple(map(_check_license, list_values(licenses))),
+            accept=indices,
+            accept_warnings=codes,
+        )
         return cls(
             publishers=publishers,
             pinners=pinners,
@@ -106,13 +119,18 @@ class Requirements:
             trust=read_trust(trust),
             name=short,
             version=version,
-            licenses=tuple(map(_check_license, list_values(licenses))),
             required=required,
             allows_self_reported=allow_self_reported,
             is_strict=strict,
             max_age=max_age,
             scope=scope,
+            conditions=RuleConditions(rule),
         )
+
+    @property
+    def rule(self) -> Rule:
+        """The rule that a model must meet."""
+        return self.conditions.rule
 
     @property
     def wanted(self) -> list[Wanted]:
@@ -121,12 +139,37 @@ class Requirements:
         return releasing + [Wanted(author, is_pinner=True) for author in self.pinners]
 
     def is_refusing(self, objection: Objection) -> bool:
-        """Return whether an objection of the log refuses the model, or prevents a verdict on it."""
-        if objection.prevents_verdict:
-            return True
+        """Return whether an objection refuses the model, or prevents a verdict on it."""
+        if objection.level is Level.NOTE:
+            return False
+        if self._can_accept(objection):
+            if objection.code in self.rule.accept_warnings:
+                return False
+            if any(index in self.rule.accept for index in objection.indices):
+                return False
         if objection.level is Level.WARNING:
-            return self.is_strict and objection.code not in self.accepted_warnings
-        return objection.level is Level.REFUSAL
+            return self.is_strict
+        return True
+
+    def explain(self, objection: Objection) -> Reason:
+        """Return the reason for a refusing objection. Its next step says how to accept it, if that is possible."""
+        step = objection.next_step
+        if self._can_accept(objection):
+            step += OR_ACCEPT + self._advise_accepting(objection)
+        return Reason(objection.code.value, objection.fact, step)
+
+    def _can_accept(self, objection: Objection) -> bool:
+        return self.may_accept and objection.is_acceptable
+
+    def _advise_accepting(self, objection: Objection) -> str:
+        is_in_file = self.rule.number is not None
+        if not objection.indices:
+            if is_in_file:
+                return f'add "{objection.code}" to accept_warnings in the rule'
+            return f"add --accept {objection.code}"
+        if is_in_file:
+            return f"add {objection.indices[0]} to accept in the rule"
+        return f"add --accept {objection.indices[0]}"
 
     @property
     def needs_run(self) -> bool:
@@ -139,10 +182,7 @@ class Requirements:
         if (found := self._find_other_name(attested)) is not None:
             wanted = "@".join(filter(None, (self.name, self.version)))
             yield Reason("wrong-name", f"it was {found}, not {quote(wanted)}", step)
-        if self.licenses:
-            yield from check_own_licence(attested, self.licenses, step)
-        if self.conditions is not None:
-            yield from self.conditions.check(evidence, attested)
+        yield from self.conditions.check(evidence, attested)
         if isinstance(attested, LoggedPin):
             if self.needs_weights:
                 from glasslog_api.verify.files.pinned_weights import check_has_weights  # no offline verdict rests on it
@@ -196,6 +236,30 @@ def _list_authors(given: OneOrMany | None) -> tuple[str, ...]:
     """Return authors as the log spells them. Names and IDs are in lower case, which mail programs may change."""
     authors = map(clean_name, list_values(given))
     return tuple(dict.fromkeys(author.lower() if author.isascii() else author for author in authors))
+
+
+def _parse_accepted(given: Accept | None) -> tuple[tuple[int, ...], tuple[str, ...]]:
+    """Return the log indices and the codes of the objections that the caller accepts."""
+    if given is None:
+        return (), ()
+    if isinstance(given, int | str):
+        given = [given]
+
+    indices: list[int] = []
+    codes: list[str] = []
+    for value in given:
+        text = clean_value(str(value))
+        if text.isascii() and text.isdecimal():
+            indices.append(int(text))
+        elif text in _CODES_WITHOUT_INDEX:
+            codes.append(text)
+        elif text in ACCEPTABLE_CODES:
+            fact = f"--accept takes no {text} by its code, because that would accept all later ones too"
+            refuse("VERIFY-06", fact, "give the log index that the refusal names")
+        else:
+            step = f"give the log index that the refusal names, or one of {', '.join(_CODES_WITHOUT_INDEX)}"
+            refuse("VERIFY-06", f"{quote(text)} is not an objection that can be accepted", step)
+    return tuple(indices), tuple(codes)
 
 
 def _has_name(pin: Pin, name: str, commit: str | None) -> bool:

@@ -1,20 +1,14 @@
-"""Check the conditions that only an allowlist's rule can have: patterns, ancestors' licences and several pinners."""
+"""Check a rule's conditions on a release or a pin: patterns, licences and several pinners."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.allowlist import Rule, matches, matches_address
+from glasslog.allowlist import Rule
 from glasslog.claims.index.file_listing import Listing
 from glasslog.claims.index.logged_pins import LoggedPin
-from glasslog.claims.verdict.ancestor_licences import Ancestor, list_ancestors
-from glasslog.predicates.licences import is_allowed
-from glasslog.predicates.pin import is_on_hub
-from glasslog.text.quoting import quote_source
 from glasslog_api.verify.result import Reason
-from glasslog_api.verify.rules.own_licence import check_own_licence
 from glasslog_api.verify.rules.publishers import is_by
 from glasslog_api.verify.search.evidence import Attested, Evidence
 from glasslog_host.text_files import quote
@@ -30,16 +24,19 @@ _KEYS_FOR_OPTIONS = {
     "leave out --weights-only": "remove weights_only from the rule",
     "--follow-links": "follow_links = true in the allowlist",
     "--log ADDRESS": 'log = "ADDRESS" in the allowlist',
+    "add --offline": "set offline = true in the allowlist",
+    "raise --max-age": "raise max_age in the allowlist",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class RuleConditions:
-    """A rule, and the ``publishers`` and ``pinners`` to which the caller's options limit it, if any."""
+    """A rule, and the authors and licences to which options beside an allowlist limit it, if any."""
 
     rule: Rule
-    publishers: Sequence[str]
-    pinners: Sequence[str]
+    publishers: Sequence[str] = ()
+    pinners: Sequence[str] = ()
+    licenses: Sequence[str] = ()
 
     def check(self, evidence: Evidence, attested: Attested) -> Iterator[Reason]:
         """Yield a reason for each condition that a release or a pin does not meet."""
@@ -51,18 +48,18 @@ class RuleConditions:
         elif not rule.matches_name(*attested.name_and_version):
             fact = f"it was released as {attested.title}, not as {' or '.join(map(quote, rule.name))}"
             yield Reason("wrong-name", fact, _OTHER_MODEL)
-        if rule.licenses:
-            yield from check_own_licence(attested, rule.licenses, _OTHER_MODEL)
-        if rule.licenses or rule.dataset_licenses:
-            yield from self._check_ancestors(list_ancestors(evidence.claims, attested, evidence.accepted))
+        if self.licenses or rule.licenses or rule.dataset_licenses:
+            # Imported late, so that only a verdict that asks for licences rests on it.
+            from glasslog_api.verify.rules.licences import check_licences
+
+            yield from check_licences(evidence, attested, rule, self.licenses)
 
     def check_authors(self, attested: Attested, passing: Collection[Attested]) -> Iterator[Reason]:
         """Yield what is wrong with the author of a release or pin, given all those that meet the other conditions."""
         rule = self.rule
-        # Each pin was compared with the files by only one digest. Pins that differ in the other do not add up.
-        listing = Listing.of(attested.contents)
-        agreeing = (each for each in passing if not listing.contradicts(Listing.of(each.contents)))
-        pinners = sorted({each.author for each in agreeing})  # a publisher's name and its ID are one pinner
+        pinners = [attested.author]
+        if rule.min_pins > 1:
+            pinners = _list_agreeing(attested, passing)
         if len(pinners) < rule.min_pins:
             fact = f"the rule needs pins by {rule.min_pins} pinners, and only {', '.join(pinners)} pinned these files"
             yield Reason(TOO_FEW_PINS, fact, "do not load it yet; ask another of the rule's pinners to pin it")
@@ -74,47 +71,12 @@ class RuleConditions:
             fact = f"this is a {attested.KIND} by {attested.author}, and you asked for {' or '.join(wanted)}"
             yield Reason("wrong-pinner" if isinstance(attested, LoggedPin) else "wrong-publisher", fact, _OTHER_MODEL)
 
-    def _check_ancestors(self, ancestors: Sequence[Ancestor]) -> Iterator[Reason]:
-        rule = self.rule
-        if rule.dataset_licenses and not any(ancestor.kind == "dataset" for ancestor in ancestors):
-            fact = "its lineage declares no dataset, so the licences of its training data are unknown"
-            yield Reason("unknown-license", fact, "do not load it; ask the publisher to declare its training data")
-        for ancestor in ancestors:
-            if any(_is_named(pattern, name) for pattern in rule.accept_ancestors for name in ancestor.names):
-                continue
-            if ancestor.kind == "run":
-                fact = f"its lineage cites a run, {ancestor.names[0][:16]}, whose base model and datasets are not known"
-                yield Reason("unknown-license", fact, f"do not load it; ask the publisher, or {_advise(ancestor)}")
-            elif allowed := rule.licenses if ancestor.kind == "model" else rule.dataset_licenses:
-                yield from _check_licences(ancestor, allowed)
 
-
-def _is_named(pattern: str, name: str) -> bool:
-    """Return whether a pattern names an ancestor. One without a version or commit stands for all."""
-    return matches_address(pattern, name) or (not is_on_hub(pattern) and matches(f"{pattern}@*", name))
-
-
-def _advise(ancestor: Ancestor) -> str:
-    return f"if you have checked it, add {json.dumps(ancestor.names[0])} to accept_ancestors in the rule"
-
-
-def _check_licences(ancestor: Ancestor, allowed: Sequence[str]) -> Iterator[Reason]:
-    name = ancestor.names[0]
-    repository, _, commit = name.partition("@")
-    shown = f"{quote_source(repository)}{commit and '@'}{commit[:12]}" if is_on_hub(name) else quote(name)
-    what = f"its {'ancestor' if ancestor.kind == 'model' else 'dataset'} {shown}"
-    if refused := next((each for each in ancestor.declarations if not is_allowed(each.licence, allowed)), None):
-        fact = f"{what} has the licence {quote(refused.licence)} according to {refused.by}, not {' or '.join(allowed)}"
-        code = "ancestor-license" if ancestor.kind == "model" else "dataset-license"
-        yield Reason(code, fact, f"do not load it; or {_advise(ancestor)}")
-    elif not any(each.vouches for each in ancestor.declarations):
-        cure = (
-            "have one of the rule's authors pin that ancestor"
-            if is_on_hub(name)
-            else "ask the publisher to cite its attestation"
-        )
-        fact = f"the licence of {what} is unknown: no attestation or model card that counts declares one"
-        yield Reason("unknown-license", fact, f"do not load it yet; {cure}, or {_advise(ancestor)}")
+def _list_agreeing(attested: Attested, passing: Collection[Attested]) -> list[str]:
+    """Return the authors whose pins add up. Each was compared by only one digest, and may differ in the other."""
+    listing = Listing.of(attested.contents)
+    agreeing = (each for each in passing if not listing.contradicts(Listing.of(each.contents)))
+    return sorted({each.author for each in agreeing})  # a publisher's name and its ID are one pinner
 
 
 def advise_keys(reason: Reason) -> Reason:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from glasslog.claims.index.file_listing import LocalFiles
 from glasslog.claims.index.logged_pins import LoggedPin
-from glasslog.claims.verdict.objections import Level, Objection
+from glasslog.claims.verdict.objections import Code, Level, Objection, incomplete_search
 from glasslog.claims.verdict.release_status import release_status
 from glasslog_api.verify.files.comparison import Match
 from glasslog_api.verify.files.difference_causes import LINK_CODE
@@ -15,7 +15,7 @@ from glasslog_api.verify.files.file_comparison import compare
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, as_verdict
-from glasslog_api.verify.rules.checkpoint_age import check_copy, find_age_problem
+from glasslog_api.verify.rules.checkpoint_age import find_age_problem
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.start.facts import summarize, summarize_pin
@@ -44,9 +44,11 @@ class Candidate:
 
     @property
     def is_undetermined(self) -> bool:
-        """Whether nothing but an unreadable withdrawal by its author keeps the download from verifying."""
-        doubts = {Reason.from_objection(each) for each in self.objections if each.prevents_verdict}
-        return bool(doubts) and not self.match.differences and doubts.issuperset(self.reasons)
+        """Whether only what is unknown keeps the download from verifying, such as an unreadable withdrawal."""
+        if self.match.differences or not self.reasons:
+            return False
+        doubts = {each.fact for each in self.objections if each.prevents_verdict or each.code is Code.INCOMPLETE_SEARCH}
+        return all(reason.fact in doubts for reason in self.reasons)
 
     def distance(self) -> tuple[bool, int, int, int]:
         """Return a sort key by which the candidate that is closest to the download comes first."""
@@ -54,7 +56,7 @@ class Candidate:
 
     def add(self, found: Sequence[Objection], demands: Requirements) -> Candidate:
         """Return the candidate with further objections, and with those among them that refuse as reasons."""
-        reasons = [Reason.from_objection(objection) for objection in found if demands.is_refusing(objection)]
+        reasons = [demands.explain(objection) for objection in found if demands.is_refusing(objection)]
         by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
         return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
 
@@ -71,15 +73,10 @@ def select_rule(find: Find, files: ModelFiles | None, request: Request, known: S
     """
     failures: list[VerificationError] = []
     for demands in request.alternatives:
-        if request.allowlist is None or demands.conditions is None:
-            selected = _select_candidate(find, files, demands, known)
-            return (selected, None) if isinstance(selected, Candidate) else selected
-        rule = demands.conditions.rule
-        used = replace(request.allowlist, rule=rule.number, rule_title=rule.title)
-        try:
-            selected = _select_candidate(find, files, demands, known)
-        except OperatingError as error:
-            selected = as_verdict(error)
+        used = request.allowlist
+        if used is not None:
+            used = replace(used, rule=demands.rule.number, rule_title=demands.rule.title)
+        selected = _select_candidate(find, files, demands, known)
         if isinstance(selected, Candidate):
             return selected, used
         selected.allowlist = used
@@ -102,24 +99,18 @@ def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, boo
 def _select_candidate(
     find: Find, files: ModelFiles | None, demands: Requirements, known: Sequence[Objection]
 ) -> Candidate | VerificationError:
-    """Return the first accepted release or pin by any of the authors, or else why there is none.
-
-    Raises:
-        OperatingError: The only author's attestations cannot be searched.
-    """
+    """Return the first accepted release or pin by any of the authors, or else why there is none."""
     compared: list[Candidate] = []
     failures: list[VerificationError] = []
     for wanted in demands.wanted:
         try:
             compared.append(_choose_by_author(find(wanted, demands), files, demands))
         except OperatingError as error:
-            if len(demands.wanted) == 1 and not isinstance(error, VerificationError):
-                raise
             failures.append(as_verdict(error))
     compared = [each.add(known, demands) if each.is_accepted else each for each in compared]
     compared = _check_authors(compared, demands)
     if accepted := next((each for each in compared if each.is_accepted), None):
-        problem = find_age_problem(accepted.evidence, demands)  # an old copy can refuse a model, but cannot clear it
+        problem = _check_age(accepted.evidence, demands)  # an old copy can refuse a model, but cannot clear it
         return accepted if problem is None else VerificationError(UNDETERMINED, [problem])
 
     # The model is refused only if it is refused for every author.
@@ -131,6 +122,14 @@ def _select_candidate(
     reasons = [*closest.reasons, *closest.match.differences]
     is_unread = {reason.code for reason in reasons} == {LINK_CODE}
     return _fail(UNDETERMINED if is_unread or closest.is_undetermined else REFUSED, reasons, closest)
+
+
+def _check_age(evidence: Evidence, demands: Requirements) -> Reason | None:
+    if evidence.is_current:
+        return None
+    if evidence.is_offline and demands.max_age is None:
+        return None  # A proof file is as old as its release, so only an explicit limit applies to it.
+    return find_age_problem(evidence.time_ms, demands.max_age)
 
 
 def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> VerificationError:
@@ -145,13 +144,14 @@ def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> Verific
 
 
 def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list[Candidate]:
-    conditions, passing = demands.conditions, [each.attested for each in compared if each.is_accepted]
-    return [
-        replace(each, reasons=list(conditions.check_authors(each.attested, passing)))
-        if conditions is not None and each.is_accepted
-        else each
-        for each in compared
-    ]
+    passing = [each.attested for each in compared if each.is_accepted]
+    checked: list[Candidate] = []
+    for each in compared:
+        if each.is_accepted:
+            checked.append(replace(each, reasons=list(demands.conditions.check_authors(each.attested, passing))))
+        else:
+            checked.append(each)
+    return checked
 
 
 def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Requirements) -> Candidate:
@@ -171,14 +171,16 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Req
             evidence.claims,
             attested.attestation,
             evidence.author,
-            evidence.accepted,
+            evidence.accepted | evidence.vetoers,
             local,
             releasers=evidence.releasers,
         )
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
-        of_copy = check_copy(evidence, demands)  # last, because any search above may have reached a limit
-        candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)
+        found = list(status.objections)
+        if not evidence.is_complete:  # asked last, because any search above may have reached a limit
+            found.append(incomplete_search())
+        candidate = Candidate(evidence, attested, match, unmet).add(found, demands)
         is_proved = evidence.proof is not None and evidence.proof.release == attested.attestation.id
         if candidate.is_accepted and (is_proved or not match.absent or isinstance(attested, LoggedPin)):
             return candidate

@@ -37,6 +37,7 @@ class Evidence:
         candidates: The releases or pins among them that may match the model, the most likely one first.
         author: The name or ID under which the user asked for their author.
         accepted: The authors of the attestations whom the user relies on, as ``claims`` names them.
+        vetoers: The further authors whose objections count, but who vouch for nothing, named in the same way.
         releasers: The further authors whose releases give a pin its sources, named in the same way.
         lineage: The entries of their lineage, as logged.
         origin: The log's name.
@@ -55,6 +56,7 @@ class Evidence:
     candidates: Sequence[Attested]
     author: str
     accepted: frozenset[str]
+    vetoers: frozenset[str] = frozenset()
     releasers: frozenset[str] = frozenset()
     lineage: Sequence[Entry]
     origin: str
@@ -75,7 +77,7 @@ class Evidence:
 
     @property
     def is_complete(self) -> bool:
-        """False if a search limit may hide a warning from the rules that have run so far."""
+        """False if a search limit may hide an objection from the rules that have run so far."""
         return self.store is None or self.store.is_complete
 
     def list_found(self) -> Claims:

@@ -28,6 +28,11 @@ from glasslog_reader.seen_log import SeenLog
 from glasslog_reader.verdict_claims import VerdictStore
 
 
+def is_current(lookup: Lookup) -> bool:
+    """Return whether a lookup reads all of the operator's own store, which is current however old its checkpoint is."""
+    return is_own_current_store(lookup.source.label) and not lookup.witnessed.unread
+
+
 class LogSearch(ABC):
     """The search for one model. ``identity`` is the digest under which this machine remembers objections to it."""
 
@@ -69,7 +74,7 @@ class LogSearch(ABC):
             OperatingError: as ``Lookup.find``.
         """
         # Many rules name the same authors.
-        key = (wanted, demands.accepted, demands.releasers, demands.trust, demands.needs_run)
+        key = (wanted, demands.accepted, demands.vetoers, demands.releasers, demands.trust, demands.needs_run)
         if key not in self._found:
             self._found[key] = (self._find_pins if wanted.is_pinner else self._find_releases)(wanted.author, demands)
         return self._found[key]
@@ -97,8 +102,9 @@ class LogSearch(ABC):
         return self._make_evidence(store, releases, publisher, demands, [*lineage, *works])
 
     def _open_store(self, works: Sequence[Entry], author: str, demands: Requirements) -> VerdictStore:
+        accepted = (*demands.accepted, *demands.vetoers)
         return VerdictStore(
-            self._lookup, works, author, accepted=demands.accepted, releasers=demands.releasers, trust=demands.trust
+            self._lookup, works, author, accepted=accepted, releasers=demands.releasers, trust=demands.trust
         )
 
     def _make_evidence(
@@ -125,6 +131,7 @@ class LogSearch(ABC):
             candidates=candidates,
             author=author,
             accepted=store.name_authors(demands.accepted),
+            vetoers=store.name_authors(demands.vetoers),
             releasers=store.name_authors(demands.releasers),
             lineage=list({entry.index: entry for entry in lineage}.values()),
             origin=lookup.origin,
@@ -134,6 +141,6 @@ class LogSearch(ABC):
             proof=self._proof,
             store=store,
             has_all_segments=demands.needs_run,
-            is_current=is_own_current_store(lookup.source.label) and not lookup.witnessed.unread,
+            is_current=is_current(lookup),
             notes=notes,
         )

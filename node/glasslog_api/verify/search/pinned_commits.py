@@ -17,7 +17,6 @@ from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.claims.verdict.objections import Code
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
-from glasslog_api.verify.allowlist_file import drop_model_options
 from glasslog_api.verify.files.absent_files import choose_download
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
@@ -236,8 +235,6 @@ class ReferenceJudge:
 
     def check(self, pin: Pin, absent: Collection[str] = ()) -> list[CheckedReference]:
         """Return the references of an accepted pin that are refused or have no verdict, except in ``absent`` files."""
-        if self._log.request.allowlist is None:
-            return []
         self._parents.append(pin)
         try:
             present = (each for each in list_pinned_references(pin) if each.reference.file not in absent)
@@ -260,7 +257,7 @@ class ReferenceJudge:
         return None if failure is None else reject_reference(reference, address, failure, is_local=False)
 
     def _judge(self, address: str, pinned: PinnedReference) -> VerificationError | None:
-        request = drop_model_options(self._log.request).require_weights(pinned.reference.is_model)
+        request = self._log.request.drop_model_options().require_weights(pinned.reference.is_model)
         try:
             repository, _, revision, _ = parse_hub_url(address)
         except OperatingError:

@@ -36,6 +36,7 @@ from glasslog_artifacts.files.placeholder_files import recognise, recognise_poin
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.seen_state import read_remembered_entries
 from glasslog_reader.trust_files import load_policy
 
 _FETCH_RAW = "download the raw file (on the Hub, from /resolve/ and not /blob/), signing in if that is required"
@@ -164,6 +165,7 @@ class VerifiedProof:
         self._proof, self._verified, self._first = proof, verified, bundles[0]
         self._independence = {bundle.index: bundle.independence for bundle in bundles}
         self._entries = credit_entries(bundles)
+        self._remembered = read_remembered_entries(trusted)  # a withdrawal that this machine has seen still counts
         pairs = zip(proof.bundles, bundles, strict=True)
         self._validators = frozenset(
             (shown.author, shown.index) for raw, shown in pairs if _is_by_validator(raw, shown)
@@ -176,7 +178,7 @@ class VerifiedProof:
             VerificationError: The release is missing from the proof, or is another author's.
         """
         publisher = wanted.author
-        claims = make_claims(self._entries, genesis_hash=self._first.genesis_hash)
+        claims = make_claims([*self._remembered, *self._entries], genesis_hash=self._first.genesis_hash)
         claims.proved_validators = self._validators
         releases = [each for each in list_releases(claims.with_publishers) if each.release.id == self._proof.release]
         own = [released for released in releases if is_by(released.release, publisher)]
@@ -194,6 +196,7 @@ class VerifiedProof:
             candidates=own[::-1],
             author=publisher,
             accepted=list_authors(claims, demands.accepted),
+            vetoers=list_authors(claims, demands.vetoers),
             lineage=self._entries,
             origin=self._first.origin,
             size=self._first.size,

@@ -69,7 +69,7 @@ def describe_accepted(
         withdrawals_checked=not evidence.is_offline,
         trust_policy=policy,
         revocation_checked=None if attested.attestation.credit is None else not evidence.is_offline,
-        warnings=tuple(Reason.from_objection(each) for each in candidate.objections if each.level is Level.WARNING),
+        warnings=tuple(Reason.from_objection(each) for each in candidate.objections if each.level is not Level.NOTE),
         objections=tuple(objection.to_value() for objection in candidate.objections),
         notes=(*candidate.match.notes, *evidence.list_notes(), *notes, *_list_notes(candidate)),
         claims=claims,

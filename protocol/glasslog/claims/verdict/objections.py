@@ -56,12 +56,13 @@ class Code(StrEnum):
     REPLAY_DIVERGED = "replay-diverged"
     EVIDENCE = "evidence"
     PINS_DISAGREE = "pins-disagree"
-    STALE_CHECKPOINT = "stale-checkpoint"
     INCOMPLETE_SEARCH = "incomplete-search"
     OTHER_PUBLISHER_WITHDREW = "other-publisher-withdrew"
     UNREADABLE_WITHDRAWAL = "unreadable-withdrawal"
-    POLICY_BESIDE_MODEL = "policy-beside-model"
     OUTSIDE_REFERENCE = "outside-reference"
+
+    # About the reader's copy of the log, which then gives no verdict
+    STALE_CHECKPOINT = "stale-checkpoint"
 
     # Notes
     SOURCE_REPLACED = "source-replaced"
@@ -92,7 +93,6 @@ LEVELS = {
     Code.INCOMPLETE_SEARCH: Level.REFUSAL,
     Code.OTHER_PUBLISHER_WITHDREW: Level.REFUSAL,
     Code.UNREADABLE_WITHDRAWAL: Level.REFUSAL,
-    Code.POLICY_BESIDE_MODEL: Level.REFUSAL,
     Code.OUTSIDE_REFERENCE: Level.REFUSAL,
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
@@ -114,17 +114,14 @@ ACCEPTABLE: frozenset[Code] = frozenset(
         Code.REPLAY_DIVERGED,
         Code.EVIDENCE,
         Code.PINS_DISAGREE,
-        Code.STALE_CHECKPOINT,
         Code.INCOMPLETE_SEARCH,
         Code.OTHER_PUBLISHER_WITHDREW,
         Code.UNREADABLE_WITHDRAWAL,
-        Code.POLICY_BESIDE_MODEL,
         Code.OUTSIDE_REFERENCE,
     }
 )
 """The objections that a reader may judge and accept, because their cause need not apply to the model or to its use."""
 
-OR_EXCUSE_REFERENCE = f'; or, if you have checked it, add "{Code.OUTSIDE_REFERENCE}" to accept_warnings in the rule'
 NOTES_OF_WITHDRAWALS = (Code.SOURCE_REPLACED, Code.UNCITED_WITHDRAWAL, Code.OTHER_RELEASE_WITHDRAWN)
 
 
@@ -522,15 +519,9 @@ def future_checkpoint(time_ms: int) -> Objection:
     return Objection(Code.STALE_CHECKPOINT, fact, step)
 
 
-def policy_beside_model() -> Objection:
-    """The trust policy may have come in the same download as a single file, from whoever could forge that."""
-    fact = "the trust policy is stored beside the model's file, and proves nothing if it came with that download"
-    return Objection(Code.POLICY_BESIDE_MODEL, fact, "get the policy from the log's members, and keep it elsewhere")
-
-
 def outside_reference(fact: str, cure: str) -> Objection:
-    """The model's files make a loader fetch something that the allowlist does not allow."""
-    return Objection(Code.OUTSIDE_REFERENCE, fact, cure + OR_EXCUSE_REFERENCE)
+    """The model's files make a loader fetch something that the reader's rules do not allow."""
+    return Objection(Code.OUTSIDE_REFERENCE, fact, cure)
 
 
 def incomplete_search() -> Objection:
