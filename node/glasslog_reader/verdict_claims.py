@@ -7,14 +7,15 @@ for the verdict if a limit is reached.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import cast
 
 from glasslog.claims.disputes.result_weighing import list_replaced
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.claim_store import Batch, MemoryClaimStore
-from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.lineage.lineage_parts import Link, list_links
 from glasslog.claims.lineage.pinned_sources import list_released_models
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT
@@ -22,10 +23,11 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog_host.errors import OperatingError
 from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching import indexed_claims
 from glasslog_reader.searching.allowance import describe_omission
 from glasslog_reader.searching.indexed_claims import IndexedClaimStore
 from glasslog_reader.searching.log_entry import Entry
-from glasslog_reader.searching.query import Query
+from glasslog_reader.searching.query import Query, read_author
 from glasslog_reader.searching.related_attestations import find_origins
 from glasslog_reader.searching.relied_authors import rely_on_lineage
 
@@ -34,9 +36,6 @@ class VerdictStore(IndexedClaimStore):
     """The log as the verdict on one author's releases or pins reads it. Pass ``claims`` to ``release_status``.
 
     The lookup must stay open while ``claims`` is in use. Each query raises as ``Lookup.find``.
-
-    Attributes:
-        is_complete: False once a limit has hidden entries of an author whom the lineage cites. Read it after the rules.
     """
 
     def __init__(
@@ -62,7 +61,9 @@ class VerdictStore(IndexedClaimStore):
         """
         named = [author, *accepted, *releasers, *trust]
         super().__init__(lookup.limit_to(named))
-        self.is_complete = True
+        self._omitted_authors = set[str]()  # members' names and publishers' IDs
+        self._omitted_envelopes = set[bytes]()
+        self._loaded_by_member = Counter[str]()
         self._works = works
         self._author = author
         self._named_authors = {lookup.identify(each) for each in named}
@@ -71,7 +72,20 @@ class VerdictStore(IndexedClaimStore):
         self.identify_author(works[0].author, lookup.identify(author))
         self.load(works)
         rely_on_lineage(self._lookup, works)
-        self._rely_on_lineages(self._list_related_models([*accepted, *releasers]))
+        self._related_models = self._list_related_models([*accepted, *releasers])
+        self._rely_on_lineages(self._related_models)
+
+    @property
+    def is_complete(self) -> bool:
+        """False if a limit has hidden entries that the lineage cites, or their author's. Read it after the rules.
+
+        Other omissions are only notes, also of authors on whom a search relies. Any validator can make it rely on a
+        publisher of its choice, by naming that publisher's work in a finding or by attesting a digest first.
+        """
+        if not self._omitted_authors and not self._omitted_envelopes:
+            return True
+        cited_links = self._list_cited_links()  # These searches may omit further entries, so they come first.
+        return not any(self._is_cut(link) for link in cited_links)
 
     @property
     def omitted(self) -> list[str]:
@@ -128,7 +142,29 @@ class VerdictStore(IndexedClaimStore):
         if self._lookup.relied_on != before:
             self.forget_searches()
 
-    # --- publishers whose history is too long to check ---
+    # --- omissions that matter to the verdict ---
+
+    def _list_cited_links(self) -> list[Link]:
+        """Return the references that the works' authors make, and those of the sources that they cite."""
+        works = [self.claims.read(entry.index) for entry in self._works if isinstance(entry.predicate, Model)]
+        links = list[Link]()
+        for model in (*works, *self._related_models):
+            if model.weights is None:
+                continue
+            own = self.claims.effective().trusting([model.author]).by(model.author)
+            links += (link for link in list_links(own, Model, model.weights) if link.is_cited)
+        return links
+
+    def _is_cut(self, link: Link) -> bool:
+        """Return whether a limit hid the envelope that a reference names, or entries of the author that it cites."""
+        if digest_of(link.reference, STATEMENT) in self._omitted_envelopes:
+            return True
+        if not link.source.is_cited:
+            return False
+        authors = {self.loaded[source.index].author_key for source in link.source.attestations}
+        return not authors.isdisjoint(self._omitted_authors)
+
+    # --- publishers whose history is too long to check, and members who log too much ---
 
     def _find(self, query: Query) -> list[Entry]:
         try:
@@ -144,7 +180,7 @@ class VerdictStore(IndexedClaimStore):
     def _select_settled(self, entries: Sequence[Entry]) -> list[Entry]:
         """Leave out a publisher's entries if their withdrawals cannot be checked."""
         by_author = defaultdict[str, list[Entry]](list)
-        for entry in entries:
+        for entry in self._select_affordable(entries):
             by_author[entry.author_key].append(entry)
         settled = list[Entry]()
         for own in by_author.values():
@@ -152,10 +188,31 @@ class VerdictStore(IndexedClaimStore):
                 settled += super()._select_settled(own)
             except OperatingError as error:
                 self._omit_publisher(own[0].author, own[0].author_key, error)
+                self._omitted_envelopes.update(entry.envelope for entry in own if entry.envelope is not None)
         return settled
 
+    def _select_affordable(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Let no member that the reader has not named, with its publishers, take up more than half of the store.
+
+        A validator has no allowance, and could otherwise fill the store with results and so prevent any verdict.
+        """
+        affordable = list[Entry]()
+        for entry in entries:
+            if entry.author_key in self._named_authors:
+                affordable.append(entry)
+                continue
+            member = read_author(entry.leaf)
+            if self._loaded_by_member[member] < indexed_claims.ENTRIES_MAX // 2:
+                self._loaded_by_member[member] += 1
+                affordable.append(entry)
+                continue
+            self._note_omission(entry.author, entry.author_key)
+            if entry.envelope is not None:
+                self._omitted_envelopes.add(entry.envelope)
+        return affordable
+
     def _find_envelopes(self, ids: Sequence[bytes]) -> list[Entry]:
-        """The publisher of an envelope that cannot be checked is unknown, so the omission is that of who cites it."""
+        """The publisher of an envelope that cannot be checked is unknown, so the note names who cites it."""
         try:
             return super()._find_envelopes(ids)
         except OperatingError as error:
@@ -163,9 +220,9 @@ class VerdictStore(IndexedClaimStore):
                 raise
         if len(ids) > 1:  # one long history must not hide the other envelopes
             return [entry for each in ids for entry in self._find_envelopes([each])]
-        for index in self._found.mentioning((STATEMENT, ids[0])):
-            citing = self.loaded[index]
-            self._note_omission(citing.author, citing.author_key)
+        self._omitted_envelopes.add(ids[0])
+        citing = self._found.mentioning((STATEMENT, ids[0]))
+        self._lookup.note_omitted(describe_omission(self.loaded[index].author) for index in citing)
         return []
 
     def _omit_publisher(self, name: str, key: str, error: OperatingError) -> None:
@@ -180,5 +237,4 @@ class VerdictStore(IndexedClaimStore):
 
     def _note_omission(self, name: str, key: str) -> None:
         self._lookup.note_omitted([describe_omission(name)])
-        if key in self._lookup.relied_on:
-            self.is_complete = False
+        self._omitted_authors.add(key)

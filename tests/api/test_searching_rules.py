@@ -10,7 +10,8 @@ from glasslog.claims.verdict.objections import Code, Objection
 from glasslog.claims.verdict.release_status import release_status
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import list_subjects, statement_id
-from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import CardClaims, Model, pin_base
 from glasslog.predicates.release import Release
 from glasslog.predicates.usage_terms_and_reports import ApiUsage
@@ -191,3 +192,45 @@ def test_searches_grow_slowly_with_the_versions_of_a_name(log, searches):
         assert log.check("nightly", **RELEASED) == (0, [])
         counts.append(len(searches))
     assert counts[0] < counts[1] <= counts[0] + 16  # sixteen times the versions
+
+
+VALIDATOR = "institute-0.example"
+
+
+def report_evidence(model, reference, number=1):
+    """Return a finding that links a model attestation's weights to the work with this content root."""
+    works = replace(OWN, weights=list_subjects(model)[0].digest[TENSORS])
+    statement = KINDS["graded findings"](works, number)
+    finding = replace(GradedFinding.read(statement), reference=Resource(digest={TENSORS: reference}))
+    return finding.statement(*list_subjects(statement))
+
+
+def test_a_validator_cannot_prevent_a_verdict_by_linking_a_model_to_a_long_history(log, monkeypatch):
+    acme = log.admit("acme", VALIDATOR)
+    log.relay(acme, base := KINDS["models"](OWN, 0))
+    log.add(THIRD_LAB, *(KINDS["datasets"](OWN, number) for number in range(TILE_WIDTH)))
+    log.relay(acme, withdraw(base))
+    model, _ = log.release(LAB, "model")
+    log.add(VALIDATOR, report_evidence(model, OWN.weights))
+    assert "incomplete-search" not in verify_remotely(log, monkeypatch, [LAB])[1]
+
+
+def test_a_validator_cannot_prevent_a_verdict_by_attesting_an_uncited_base_first(log, monkeypatch):
+    acme, base, envelope = start_long_history(log)
+    log.relay(acme, withdraw(base))
+    public = bytes(range(32))
+    long_history = Resource(digest={TENSORS: OWN.weights, STATEMENT: statement_id(envelope)})
+    squatting = KINDS["models"](replace(OWN, weights=public), 0)
+    content_root = Commitment(digest={TENSORS: public})
+    citing = replace(Model.read(squatting), content_root=content_root, base_model=(long_history,))
+    log.add(VALIDATOR, citing.statement(*list_subjects(squatting)))
+    log.release(LAB, "model", Resource(digest={TENSORS: public}))
+    assert verify_remotely(log, monkeypatch, [LAB]) == (0, [])
+
+
+def test_a_validator_cannot_prevent_a_verdict_by_more_results_than_a_reader_holds(log, monkeypatch):
+    model, _ = log.release(LAB, "model")
+    log.add(VALIDATOR, *(report_evidence(model, OWN.weights, number) for number in range(40)))
+    monkeypatch.setattr(indexed_claims, "ENTRIES_MAX", 30)
+    assert log.check("model", **RELEASED) == (0, [])
+    assert any(VALIDATOR in note for note in log.verdict["notes"])
