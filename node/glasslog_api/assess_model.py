@@ -1,16 +1,22 @@
-"""``glasslog.assess``: check a model's logged lineage for contradictions and gaps (specs/protocol/claims.md)."""
+"""``glasslog.assess``: say whether a log has anything against a model (specs/protocol/answer.md)."""
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from copy import deepcopy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
+from glasslog.audit.report import Report, Verdict
 from glasslog.claims.assessment import model_assessment as assessing
+from glasslog.claims.assessment.answer.doubts import Recency
 from glasslog.claims.assessment.compliance_profiles import PROFILES
 from glasslog.claims.rules.rule_engine import Outcome
+from glasslog.claims.verdict.objections import Level
+from glasslog.claims.verdict.release_status import release_status
 from glasslog.ledger.timestamps import Date
 from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
@@ -22,9 +28,12 @@ from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
+from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader.auditing.auditor import select_publisher
 from glasslog_reader.log_view import LogView
 from glasslog_reader.trusted_examiners import apply_trust, read_trust
+from glasslog_reader.verdict_claims import VerdictStore
+from glasslog_reader.witnessing.witnessed_log import WitnessedLog
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,8 +42,9 @@ class AssessResult:
 
     Attributes:
         content_root: The model's content root in hexadecimal or, if it has none, the digest of its weights files.
-        status: The command's exit code: 0 no contradiction and no gap, 1 a contradiction or a broken log, 2 the log was
-            not read completely, 3 gaps, contested weights, or a log that the trust policy does not confirm.
+        status: The command's exit code, which follows the ``state`` of the answer: 0 ``not-flagged``, 1 ``flagged`` or
+            ``withdrawn``, 3 ``unknown``. It is also 1 if the log or a critical or major custody rule is broken, and 2
+            if the log was not read completely.
         result: ``consistent``, ``contradictory``, ``incomplete``, ``contested``, or ``undetermined`` for a log that is
             broken or was not read completely.
         publisher: The author whose claim was assessed; None if nobody logged the weights.
@@ -89,7 +99,7 @@ class AssessResult:
 class AssessDetails:
     """The internal objects of an assessment.
 
-    ``dates`` replaces ``judgement.date``, whose database is closed by then.
+    ``dates`` replaces ``judgement.date``, whose database is closed by then. ``recency`` is what the answer assumed.
     """
 
     assessment: assessing.Assessment
@@ -98,6 +108,7 @@ class AssessDetails:
     policy: PolicyUsed
     value: dict[str, Any]
     listed: ListedWeights | None = None
+    recency: Recency = field(default_factory=Recency)
 
 
 @python_interface()
@@ -109,12 +120,13 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
     publisher: str | None = None,
     trust: Sequence[str] = (),
     at: int | None = None,
+    max_age: float | None = None,
     profile: str | None = None,
     proofs: StrPath | None = None,
     indexed: bool = False,
     on_progress: OnProgress | None = None,
 ) -> AssessResult:
-    """Trace a model's lineage in a log and check it against the custody rules.
+    """Say whether a log has anything against a model, and check the model's lineage against the custody rules.
 
     By default this audits the whole log. It identifies the model by its tensors alone.
     To decide whether to load a download, use ``glasslog.verify``, which also checks the publisher and every file.
@@ -128,8 +140,10 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
             given by its ID. Default: the first member, else the first publisher, and a conflicting claim by an
             author in ``trust`` makes the result ``contested``.
         trust: The members' names and publishers' IDs whose replays and findings count, besides the validators'.
-        at: Assess as of this log size. Default: the whole log.
-        profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
+        at: Assess as of this log size. Default: the whole log. The copy may then have any age.
+        max_age: The age in seconds beyond which a copy of the log gives ``unknown`` instead of ``not-flagged``.
+            Default: 24 hours.
+        profile: Also require the documentation of a regulation, such as ``eu-gpai``. A gap then gives ``unknown``.
         proofs: A folder for a bundle of each attestation that the assessment rests on. Needs a trust policy.
         indexed: Read only what the answer needs, through the search index that validators attest, instead of auditing
             the whole log. Needs a trust policy, and excludes ``at``.
@@ -161,10 +175,47 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
             claims = apply_trust(claims, examiners, report)
             publisher = select_publisher(claims, report, root, publisher)
             required = PROFILES.get(profile or "", ())
-            assessment = assessing.assess(claims, report, root, required, publisher=publisher, files=weights.files)
+            write = partial(assessing.assess, claims, report, root, required, publisher=publisher, files=weights.files)
+            recency = _find_recency(view, report, at, max_age)
+            assessment = write(recency=recency)
+            if at is None and assessment.status == 0 and _has_unwitnessed_refusal(view, assessment, examiners):
+                recency = replace(recency, has_unwitnessed_refusal=True)
+                assessment = write(recency=recency)
             authors = filter(None, [assessment.lineage.publisher])
             notes = note_former_authors(claims.epoch_history, assessment.size, authors)
-            return _make_result(assessment, write_proofs(view, assessment.indices, folder), used, listed, view, notes)
+            proved = write_proofs(view, assessment.indices, folder)
+            return _make_result(assessment, proved, used, listed, view, notes=notes, recency=recency)
+
+
+def _find_witnessed(view: LogView) -> WitnessedLog:
+    """Return the part of a confirmed log that was assessed."""
+    return view.lookup.witnessed if view.indexed else view.witnessed
+
+
+def _find_recency(view: LogView, report: Report, at: int | None, max_age: float | None) -> Recency:
+    if at is not None:
+        return Recency(is_past=True)
+    if report.verdict is not Verdict.INTACT:
+        return Recency()  # Nobody vouches for its date, and the answer is not NOT FLAGGED anyway.
+    part = _find_witnessed(view)
+    if is_own_current_store(view.target) and not part.unread:
+        return Recency()
+    witnessed_at = None if part.witnessed is None else part.witnessed.time
+    return Recency(now=time.time(), max_age=max_age, witnessed_at=witnessed_at)
+
+
+def _has_unwitnessed_refusal(view: LogView, assessment: assessing.Assessment, trust: Sequence[str]) -> bool:
+    """Return whether the entries beyond the witnessed checkpoint refuse a release, as they do for ``verify`` (N10)."""
+    if not _find_witnessed(view).unread:
+        return False
+    for status in assessment.statuses:
+        entry = view.signed.entry(status.work.index)
+        assert entry is not None, "the signed log extends the witnessed one"
+        store = VerdictStore(view.signed, [entry], entry.author_key, trust=trust)
+        claims = store.claims.with_examiners(store.name_authors(trust))
+        if release_status(claims, claims.read(entry.index)).at_level(Level.REFUSAL):
+            return True
+    return False
 
 
 def _make_result(
@@ -173,7 +224,9 @@ def _make_result(
     policy: PolicyUsed,
     listed: ListedWeights | None,
     view: LogView,
+    *,
     notes: Sequence[str],
+    recency: Recency,
 ) -> AssessResult:
     value: dict[str, Any] = assessment.to_value()
     value["proofs"] = [{"index": index, **proof.to_value()} for index, proof in sorted(proofs.items())]
@@ -201,7 +254,7 @@ def _make_result(
         failures=failures,
         missing=tuple(fact for fact, _ in assessment.lineage.missing),
         trust_policy=policy.to_value(),
-        details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value, listed),
+        details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value, listed, recency),
         part_of=deepcopy(value["part_of"]),
         release_status=tuple(deepcopy(value["release_status"])),
         pins=tuple(deepcopy(value["pins"])),

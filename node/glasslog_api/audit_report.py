@@ -28,6 +28,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, read_small
 from glasslog_host.files.output_files import check_output
 from glasslog_host.native_extension import find_entry_screen
+from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader.auditing.auditor import measure_software
 from glasslog_reader.log_view import LogView
 from glasslog_reader.reporting.report_bundle import (
@@ -52,7 +53,7 @@ from glasslog_reader.trusted_examiners import read_trust
 _EXAMINERS_MAX = 16
 
 
-def make_order(
+def make_order(  # noqa: PLR0913 - one argument for each option of the command
     policy: Path,
     policy_source: str,
     question: str,
@@ -62,6 +63,7 @@ def make_order(
     keys: ExaminerKeys | None,
     *,
     trust: Sequence[str] = (),
+    max_age: int | None = None,
 ) -> ReportInputs:
     """Validate the examiner's inputs, and return them as the request for a report."""
     texts = (policy_source, question, scope, *examiners)
@@ -94,6 +96,7 @@ def make_order(
         software=measure_software(),
         reply=reply_bytes,
         trust=read_trust(trust),
+        max_age=max_age,
     )
 
 
@@ -178,6 +181,10 @@ def create_report(
     with ExitStack() as stack:
         limited = stack.enter_context(LogView(target, read_policy(order.policy, witnesses=True))).witnessed
         source, cosignatures = limited.source, None if limited.witnessed is None else limited.witnessed.cosignatures
+        if limited.witnessed is not None:
+            request.order = replace(request.order, witnessed_at=limited.witnessed.time)
+        if model is not None and is_own_current_store(target) and not limited.unread:
+            request.order = replace(request.order, is_own_store=True)
         sides = [stack.enter_context(open_side(other)) for other in against]
         for other, side in zip(against, sides, strict=True):
             if side.note is not None and len(side.note) > NOTE_BYTES_MAX:
@@ -219,22 +226,25 @@ class OriginalReport:
 def reproduce_report(path: Path) -> tuple[ReportDocument, OriginalReport, PolicyUsed]:
     """Recreate the report in a bundle; return it, its differences from the original, and the trust policy."""
     with open_bundle(path) as opened:
-        document = examine(opened.log, replace(opened.order, software=measure_software()), opened.others)
+        witnessed_at, unwitnessed = _check_witnessed(opened)
+        order = replace(opened.order, software=measure_software(), witnessed_at=witnessed_at)
+        document = examine(opened.log, order, opened.others)
         differing = None if opened.report is None else document.differing(opened.report)
         used = PolicyUsed(str(path), "the report bundle", sha256(opened.order.policy).hexdigest())
         is_revised = opened.report is not None and document.concludes_otherwise(opened.report)
-        return document, OriginalReport(opened.order.software, differing, _find_unwitnessed(opened), is_revised), used
+        return document, OriginalReport(opened.order.software, differing, unwitnessed, is_revised), used
 
 
-def _find_unwitnessed(opened: ReportBundle) -> str | None:
+def _check_witnessed(opened: ReportBundle) -> tuple[int | None, str | None]:
+    """Return when the witnesses of a bundle's trust policy cosigned, or else why they are not satisfied."""
     policy, checkpoint = read_policy(opened.order.policy, witnesses=True), opened.log.checkpoint()
     if not policy.has_witnesses:
-        return None
+        return None, None
     if checkpoint is None or opened.cosignatures is None:
-        return "the bundle has none of their cosignatures"
+        return None, "the bundle has none of their cosignatures"
     try:
         signed = drop_witness_lines(Note.parse(checkpoint), policy).format()
-        check_witnesses(Note.parse(signed + opened.cosignatures), policy)
+        witnessed = check_witnesses(Note.parse(signed + opened.cosignatures), policy)
     except ProtocolError as error:
-        return error.fact
-    return None
+        return None, error.fact
+    return witnessed.time, None

@@ -82,6 +82,14 @@ Trust = Annotated[
         help="A member or publisher whose replays and findings count, besides the validators'. Repeatable.",
     ),
 ]
+MaxAge = Annotated[
+    int | None,
+    typer.Option(
+        metavar="SECONDS",
+        min=1,
+        help="Answer UNKNOWN instead of NOT FLAGGED from an older copy of the log. Default: 24 hours.",
+    ),
+]
 Indexed = Annotated[
     bool,
     typer.Option(

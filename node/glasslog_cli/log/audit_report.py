@@ -21,7 +21,16 @@ from glasslog_api.audit_report import (
     reproduce_report,
 )
 from glasslog_cli.model.answer_text import describe_answer
-from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, Trust, location_option, with_headings
+from glasslog_cli.options import (
+    Against,
+    JsonFlag,
+    MaxAge,
+    PolicyOption,
+    Publisher,
+    Trust,
+    location_option,
+    with_headings,
+)
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_host.contexts import PolicyUsed, describe_policy
@@ -75,7 +84,7 @@ _KeyOption = Annotated[
 
 @with_headings(
     {
-        "Contents": "policy_source against question scope model examiner reply publisher trust",
+        "Contents": "policy_source against question scope model examiner reply publisher trust max_age",
         "Output": "form output font bundle statement json",
         "Signing and checking": "sign_key new_keys replay verify key",
     }
@@ -115,6 +124,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     json: JsonFlag = False,
     publisher: Publisher = None,
     trust: Trust = None,
+    max_age: MaxAge = None,
 ) -> None:
     """Audit a log and write a report for non-specialists, as HTML, PDF or JSON.
 
@@ -122,6 +132,8 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     """
     if trust and (replay or verify):
         refuse("REPORT-01", "an existing report already names the examiners that it trusts", "leave out --trust")
+    if max_age is not None and (model is None or replay or verify):
+        refuse("REPORT-01", "--max-age applies to the answer about a model in a new report", "leave out --max-age")
     if new_keys is not None:
         _print_keys(open_examiner_keys(new_keys, new=True), json=json)
         return
@@ -137,7 +149,9 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         needed = {"--log": target, "--policy": policy, "--policy-source": policy_source, "--question": question}
         refuse("REPORT-01", f"a report needs {', '.join(name for name in needed if needed[name] is None)}", _HELP)
     else:
-        order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys, trust=trust or ())
+        order = make_order(
+            policy, policy_source, question, scope, examiner or (), reply, keys, trust=trust or (), max_age=max_age
+        )
         longest, others = _choose_copy(target, against or (), order)
         document = create_report(longest, order, bundle, others, model, publisher)
         original, used = None, describe_policy(policy)

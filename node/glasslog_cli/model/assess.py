@@ -20,10 +20,10 @@ from glasslog.text.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_cli.audit.command import describe_answers, describe_judgement, show_audit_progress
-from glasslog_cli.model.answer_text import describe_answer
+from glasslog_cli.model.answer_text import advise_on_age, describe_answer
 from glasslog_cli.model.assessment_summary import describe_headline, describe_result, describe_rival_claims
 from glasslog_cli.model.lineage_text import describe_lineage, describe_unweighed
-from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, Publisher, Trust, location_argument
+from glasslog_cli.options import Indexed, JsonFlag, LogOption, MaxAge, PolicyOption, Publisher, Trust, location_argument
 from glasslog_cli.output import print_json
 from glasslog_cli.verdicts import describe_pins, describe_policy_briefly, describe_statuses, print_with_verdict
 from glasslog_host.shell_commands import format_command
@@ -40,7 +40,7 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     ] = None,
     profile: Annotated[
         str | None,
-        typer.Option(help=f"Also check the documentation that a regulation requires: {', '.join(PROFILES)}."),
+        typer.Option(help=f"Also require the documentation of a regulation: {', '.join(PROFILES)}."),
     ] = None,
     proofs: Annotated[
         Path | None,
@@ -53,13 +53,14 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
         bool, typer.Option("--verbose", help="Also print the lineage, all tests and rules, dates and log indices.")
     ] = False,
     indexed: Indexed = False,
+    max_age: MaxAge = None,
 ) -> None:
     """Say whether a log has anything against a model, what it was made from, and what is not known.
 
-    The answer is WITHDRAWN, FLAGGED, UNKNOWN or NOT FLAGGED. The exit status is that of the custody rules, which check
-    the model's lineage for contradictions and gaps.
+    The answer is WITHDRAWN, FLAGGED, UNKNOWN or NOT FLAGGED.
 
-    Exit status: 0 consistent, 1 contradictory, 2 the log was not read completely, 3 incomplete or contested.
+    Exit status: 0 NOT FLAGGED; 1 FLAGGED, WITHDRAWN, a broken log or a custody rule that fails; 2 the log was not read
+    completely; 3 UNKNOWN.
     """
     with show_audit_progress(suggests_index=True) as on_progress:
         result = assess(
@@ -69,6 +70,7 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
             publisher=publisher,
             trust=trust or (),
             at=at,
+            max_age=max_age,
             profile=profile,
             proofs=proofs,
             indexed=indexed,
@@ -78,23 +80,20 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
         print_json(result.to_dict())
     else:
         search = format_command("log", "search", result.content_root, log=log, policy=policy)
-        lines = describe(result.details, search, verbose=verbose, is_past=at is not None)
+        lines = describe(result.details, search, verbose=verbose)
         lines += _describe_written(result.details.proofs, policy)
-        print_with_verdict(lines, result.status, has_warnings=result.answer["state"] != "not-flagged")
+        print_with_verdict(lines, result.status)
     raise typer.Exit(result.status)
 
 
-def describe(details: AssessDetails, search: str, *, verbose: bool = False, is_past: bool = False) -> list[str]:
-    """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model.
-
-    ``is_past`` means that the reader chose the log's size, so later entries may say otherwise.
-    """
+def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> list[str]:
+    """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
     assessment = details.assessment
     answer = assessment.answer
     assert answer is not None, "only an assessment that a program has built itself lacks an answer"
     report = assessment.judgement.report
     cautions = [] if verbose else _list_cautions(assessment)
-    if is_past and not verbose:
+    if details.recency.is_past and not verbose:
         cautions.append(f"This is the answer as of size {assessment.size}. Any later entries were left out.")
     lines = describe_answer(answer, cautions)
     if details.listed is not None:
@@ -113,10 +112,22 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False, is_p
         lines.append(f"{answer.caveat} Details: --verbose")
 
     if report.next_step is None:
+        if answer.state == "unknown" and (step := _advise_on_recency(details)) is not None:
+            return [*lines, f"Next: {step}"]
         return lines if assessment.known else [*lines, f"Next: {search}"]
     if not any(report.sentence in line for line in lines):
         lines.append(report.sentence)
     return [*lines, f"Next: {report.next_step}"]
+
+
+def _advise_on_recency(details: AssessDetails) -> str | None:
+    """Return what to do if the copy of the log may lack entries, or has some that were not assessed."""
+    if details.recency.has_unwitnessed_refusal:
+        return "do not load it yet; repeat this when the witnesses have cosigned the log's latest entries"
+    age = details.recency.find_excess_age(details.assessment.judgement.report)
+    if age is None:
+        return None
+    return advise_on_age(age)
 
 
 def _list_cautions(assessment: Assessment) -> list[str]:

@@ -15,7 +15,6 @@ import zipfile
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from functools import cached_property, partial
 from hashlib import sha256
 from pathlib import Path
@@ -189,13 +188,8 @@ class PublishedLog(_PublishedLeaves):
 
     def follow(self, order: ReportInputs) -> FollowedPolicy:
         """Follow a report's trust policy to the validators that signed the checkpoint, as of the report's time (G2)."""
-        try:
-            finished = datetime.fromisoformat(order.finished)
-        except ValueError:  # a manifest can have any text, and then no proof counts as recent
-            finished = datetime.max.replace(tzinfo=UTC)
-        now = int(finished.replace(tzinfo=finished.tzinfo or UTC).timestamp())
         validators = select_validators(read_policy(order.policy, witnesses=True))
-        return follow_source(self._upstream, validators, self._note, now)
+        return follow_source(self._upstream, validators, self._note, order.now)
 
 
 class OtherCopy(_PublishedLeaves):
@@ -348,6 +342,10 @@ def _encode_manifest(order: ReportInputs, others: Sequence[str | None]) -> bytes
         value["publisher"] = order.publisher
     if order.trust:
         value["trust"] = list(order.trust)
+    if order.max_age is not None:
+        value["max_age"] = order.max_age
+    if order.is_own_store:
+        value["own_store"] = True
     if others:
         value["against_sha256"] = list(others)
     return (json.dumps(value, indent=2, ensure_ascii=True) + "\n").encode()
@@ -467,6 +465,8 @@ def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tup
         reply=reply,
         publisher=_text(fields["publisher"]) if "publisher" in fields else None,
         trust=tuple([_text(item) for item in _list(fields.get("trust", []))]),
+        max_age=_seconds(fields["max_age"]) if "max_age" in fields else None,
+        is_own_store="own_store" in fields,
     )
     if reply is not None:
         reply.decode()
@@ -482,6 +482,12 @@ def _text(value: object) -> str:
     if not isinstance(value, str) or len(value) > TEXT_MAX:
         raise TypeError("a text field has the wrong type or is too long")
     value.encode()
+    return value
+
+
+def _seconds(value: object) -> int:
+    if type(value) is not int or value < 1:
+        raise TypeError("a duration is not a positive integer")
     return value
 
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from hashlib import sha256
 
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison
 from glasslog.audit.report import RULES, FindingKind, Report, Software, Verdict
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_claims
+from glasslog.claims.assessment.answer.doubts import Recency
 from glasslog.claims.assessment.model_assessment import Assessment, assess
 from glasslog.claims.assessment.weighed_examinations import weigh_all_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations
@@ -246,6 +248,9 @@ class ReportInputs:
 
     ``policy`` and ``reply`` are file contents, ``model`` is a content root, and ``finished`` is RFC 3339 in UTC.
     ``trust`` has the examiners whom the reader named; the attestations must be viewed with them.
+    ``max_age`` is the examiner's limit on the log's age in seconds, if it is not the default. ``is_own_store`` means
+    that the examiner read the operator's own store, which is current at any age. ``witnessed_at`` is when the policy's
+    witnesses cosigned, in seconds since 1970; a bundle has their cosignatures instead.
     """
 
     question: str
@@ -260,6 +265,25 @@ class ReportInputs:
     reply: bytes | None
     publisher: str | None = None
     trust: tuple[str, ...] = ()
+    max_age: int | None = None
+    is_own_store: bool = False
+    witnessed_at: int | None = None
+
+    @property
+    def now(self) -> int:
+        """The report's own time in seconds since 1970, at which every age is measured, also in a replay."""
+        try:
+            finished = datetime.fromisoformat(self.finished)
+        except ValueError:  # a manifest can have any text, and then nothing counts as recent
+            finished = datetime.max.replace(tzinfo=UTC)
+        return int(finished.replace(tzinfo=finished.tzinfo or UTC).timestamp())
+
+    @property
+    def recency(self) -> Recency:
+        """What the examiner knew about the entries that the copy may lack."""
+        if self.is_own_store:
+            return Recency()
+        return Recency(now=self.now, max_age=self.max_age, witnessed_at=self.witnessed_at)
 
 
 def build_report(claims: Claims, report: Report, order: ReportInputs, followed: Policy | None = None) -> ReportDocument:
@@ -273,7 +297,9 @@ def build_report(claims: Claims, report: Report, order: ReportInputs, followed: 
         ProtocolError: as ``assess``.
         UnicodeDecodeError: the reply is not UTF-8.
     """
-    assessment = None if order.model is None else assess(claims, report, order.model, publisher=order.publisher)
+    assessment = None
+    if order.model is not None:
+        assessment = assess(claims, report, order.model, publisher=order.publisher, recency=order.recency)
     judgement = check_claims(claims, report) if assessment is None else assessment.judgement
     given = select_validators(Policy.parse(order.policy))
     followed = followed or given

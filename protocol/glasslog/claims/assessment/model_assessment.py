@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
-from glasslog.claims.assessment.answer.model_answer import ModelFacts, write_answer, write_unknown
+from glasslog.claims.assessment.answer.doubts import Recency, list_doubts
+from glasslog.claims.assessment.answer.model_answer import Caveats, ModelFacts, write_answer, write_unknown
 from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
@@ -41,6 +42,8 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 
 _REPEATED = ("publisher", "claims", "contested", "publishers", "unweighed")  # fields of the lineage, also at the top
+_STATUS_OF_STATE = {"not-flagged": 0, "flagged": 1, "withdrawn": 1, "unknown": 3}
+_ANY_AGE = Recency()
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,13 +104,16 @@ class Assessment:
 
     @property
     def status(self) -> int:
-        """The exit status: 1 for a contradiction, 2 for a partial log, 3 if incomplete, contested or unconfirmed."""
+        """The exit status, which follows the answer's state unless the log or a custody rule is broken (AN9)."""
+        assert self.answer is not None, "`assess` has written it"
         judgement = self.judgement
         if judgement.report.is_partial:
             return judgement.report.status
         if judgement.ledger is Verdict.BROKEN or self.result is ClaimsResult.CONTRADICTORY:
             return 1
-        return 0 if judgement.ledger is Verdict.INTACT and self.result is ClaimsResult.CONSISTENT else 3
+        if any(row.key == "rules" for row in self.answer.rows):
+            return 1  # a rule about the signers or the log, which `result` leaves out
+        return _STATUS_OF_STATE[self.answer.state]
 
     def to_value(self) -> dict[str, object]:
         """Return the assessment as a JSON object for reports."""
@@ -155,12 +161,14 @@ def assess(
     *,
     publisher: str | None = None,
     files: Collection[bytes] = (),
+    recency: Recency = _ANY_AGE,
 ) -> Assessment:
     """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
 
     Without ``publisher`` the earliest claim is used. The view ``claims`` names the examiners whom the reader trusts
     besides the validators, and a conflicting claim by one of those makes the result *contested*.
     ``files`` are the SHA-256 digests of the weights files, which find the pins of repositories with several models.
+    ``recency`` has the reader's clock, by which an old copy of the log gives UNKNOWN instead of NOT FLAGGED.
 
     Raises:
         ProtocolError: as ``trace``.
@@ -199,8 +207,12 @@ def assess(
         examinations,
         pins=pins,
     )
+    # Most honest models have gaps, so those count only for a reader who asks for a profile's documentation.
+    lacks_documentation = bool(profile) and assessment.known and judgement.result is ClaimsResult.INCOMPLETE
+    doubts = list_doubts(report, recency, lacks_documentation=lacks_documentation)
+    caveats = Caveats(doubts, recency.find_date_to_state(report, claims.now))
     if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
-        return replace(assessment, answer=write_unknown(judgement, root, is_pinned=bool(pins)))
+        return replace(assessment, answer=write_unknown(judgement, root, caveats, is_pinned=bool(pins)))
     statuses = list_statuses(claims, lineage.publisher or "", root)
     cards = list_cards(claims, lineage, terms, listed, results, training)
     flags = list_flags(claims, lineage, statuses, results)
@@ -208,7 +220,7 @@ def assess(
     return replace(
         assessment,
         headline=write_headline(claims, model, results, report.date),
-        answer=write_answer(claims, judgement, facts),
+        answer=write_answer(claims, judgement, facts, caveats),
         cards=cards,
         notices=select_notices(flags),
         statuses=tuple(statuses),

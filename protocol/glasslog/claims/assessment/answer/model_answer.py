@@ -26,6 +26,7 @@ from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.lineage.lineage import Lineage
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.rules.verdicts import Judgement
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.text.sentences import say
 
 
@@ -52,7 +53,20 @@ class ModelFacts:
     flags: Sequence[Notice]
 
 
-def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts) -> ModelAnswer:
+@dataclass(frozen=True, slots=True)
+class Caveats:
+    """What limits an answer, whichever model it is about.
+
+    Attributes:
+        doubts: The sentences of ``list_doubts``.
+        as_of: The time that the first line must state, in milliseconds since 1970; None for the present.
+    """
+
+    doubts: Sequence[str]
+    as_of: int | None
+
+
+def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts, caveats: Caveats) -> ModelAnswer:
     """Return the answer about a model that the log has attestations or findings about.
 
     The facts are complete: an assessment stops with an error if a limit would leave out an entry that can flag it.
@@ -74,7 +88,10 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts) -> Mod
         reasons.append(make_item([say("answer.why.unclaimed")]))
     else:
         unstated = list_unstated(facts.lineage, sources, cards, facts.terms, facts.training, has_run=training.has_run)
-    failed_rules, failed_count = list_failed_rules(judgement, facts.flags)
+    state = _decide_state(facts, caveats)
+    if state == "unknown":
+        reasons += [make_item([doubt]) for doubt in caveats.doubts]
+    failed_rules, failed_names = list_failed_rules(judgement, facts.flags)
 
     rows: dict[RowKey, list[AnswerItem]] = {
         "why": reasons,
@@ -87,53 +104,53 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts) -> Mod
         "statements": results.list_statements(),
         "not-stated": unstated,
     }
-    state = _decide_state(facts)
     return ModelAnswer(
         state,
-        _write_heading(state, _name_model(model), judgement, failed_count),
+        _write_heading(state, _name_model(model), judgement, caveats, failed_names),
         tuple(make_row(key, items) for key, items in rows.items() if items),
         say("answer.caveat"),
     )
 
 
-def write_unknown(judgement: Judgement, root: bytes, *, is_pinned: bool) -> ModelAnswer:
+def write_unknown(judgement: Judgement, root: bytes, caveats: Caveats, *, is_pinned: bool) -> ModelAnswer:
     """Return the answer if the log is broken or was not read completely, or has at most pins of the weights."""
     report = judgement.report
     if report.verdict is Verdict.BROKEN:
-        sentences = [say("answer.unknown.broken"), report.sentence]
+        reasons = [make_item([say("answer.unknown.broken"), report.sentence])]
     elif report.is_partial:
-        sentences = [say("answer.unknown.partial"), report.sentence]
-    elif is_pinned:
-        sentences = [say("answer.unknown.pinned")]
+        reasons = [make_item([say("answer.unknown.partial"), report.sentence])]
     else:
-        sentences = [say("answer.why.nothing")]
-    heading = _write_heading("unknown", LoggedWork.of(root, None).name, judgement, 0)
-    return ModelAnswer("unknown", heading, (make_row("why", [make_item(sentences)]),), say("answer.caveat"))
+        reasons = [make_item([say("answer.unknown.pinned" if is_pinned else "answer.why.nothing")])]
+        reasons += [make_item([doubt]) for doubt in caveats.doubts]
+    heading = _write_heading("unknown", LoggedWork.of(root, None).name, judgement, caveats, ())
+    return ModelAnswer("unknown", heading, (make_row("why", reasons),), say("answer.caveat"))
 
 
-def _decide_state(facts: ModelFacts) -> State:
+def _decide_state(facts: ModelFacts, caveats: Caveats) -> State:
     kinds = {flag.kind for flag in facts.flags}
     if "withdrawn" in kinds:
         return "withdrawn"
     if kinds:
         return "flagged"
     # Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
-    if facts.model.author is None:
+    if facts.model.author is None or caveats.doubts:
         return "unknown"
     return "not-flagged"
 
 
-def _write_heading(state: State, name: str, judgement: Judgement, failed_count: int) -> str:
+def _write_heading(state: State, name: str, judgement: Judgement, caveats: Caveats, failed: Sequence[str]) -> str:
     """Return the first line. It says whatever the state alone would hide from a reader who stops there."""
     word = say(f"answer.state.{state}")
     report = judgement.report
-    is_unconfirmed = report.verdict not in (Verdict.INTACT, Verdict.BROKEN) and not report.is_partial
-    if is_unconfirmed:  # the reasons say so if the log is broken or partly read
+    if caveats.as_of is not None:
+        word = say("answer.qualified.as-of", state=word, time=format_timestamp(caveats.as_of))
+    if report.verdict is Verdict.BROKEN:
+        word = say("answer.qualified.broken", state=word)
+    elif report.verdict is not Verdict.INTACT and not report.is_partial:  # the reasons say if it is partly read
         word = say("answer.qualified.unconfirmed", state=word)
-    if failed_count and state == "not-flagged":
-        word = say("answer.qualified.but-rules", state=word, count=failed_count)
-    elif failed_count:
-        word = say("answer.qualified.and-rules", state=word, count=failed_count)
+    if failed:
+        conjunction = "but" if state == "not-flagged" else "and"
+        word = say(f"answer.qualified.{conjunction}-rules", state=word, count=len(failed), rules=", ".join(failed))
     return say("answer.heading", state=word, name=name)
 
 

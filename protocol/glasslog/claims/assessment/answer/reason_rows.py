@@ -92,9 +92,10 @@ def _describe_flag(claims: Claims, flag: Notice, of_same_weights: Collection[int
     return Candidate(cause.author, make_item(sentences, flag.indices))
 
 
-def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[list[AnswerItem], int]:
-    """Return the critical and major rules that fail for another reason than a flag, and their number."""
+def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[list[AnswerItem], list[str]]:
+    """Return the critical and major rules that fail for another reason than a flag, and all their names."""
     failed: list[AnswerItem] = []
+    names: list[str] = []
     for result in judgement.results:
         if not result.rule.severity.weighs:
             continue
@@ -103,8 +104,9 @@ def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[li
         if new:
             sentence = say("answer.rule", fact=new[0].line.rstrip("."), rule=result.rule.name)
             failed.append(make_item([sentence], new[0].indices))
+            names.append(result.rule.name)
     shown = failed[:_RULES_MAX]
-    return [*shown, *count_others(len(failed) - len(shown))], len(failed)
+    return [*shown, *count_others(len(failed) - len(shown))], names
 
 
 def _repeats_flag(result: Result, failure: RuleInstance, flags: Sequence[Notice]) -> bool:
