@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import time
 from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -13,6 +14,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
+from glasslog.crypto.signed_note import Note
+from glasslog.errors import ProtocolError
 from support.waiting import PATIENCE
 from support.web_server import Reply, serve
 
@@ -66,20 +69,42 @@ class Host:
         return Reply(404 if body is None else 200, body or b"", headers)
 
 
+_FOLDERS: dict[str, Path] = {}  # of the sites that are being served, by address
+_HOUR_SECONDS = 3_600
+_LOG_SIGNATURE_BYTES = 64  # a cosignature also has a time
+
+
 @contextmanager
 def host(folder: Path) -> Generator[Host]:
     served = Host(folder)
     with serve(served.answer) as (address, served.asked):
         served.address = f"{address}/"
-        yield served
+        _FOLDERS[served.address] = folder
+        try:
+            yield served
+        finally:
+            del _FOLDERS[served.address]
+
+
+def _read_signing_time(folder: Path) -> int | None:
+    """Return the time of the newest cosignature on a site's checkpoint; None if it has no readable one."""
+    try:
+        note = Note.parse((folder / "checkpoint").read_bytes())
+    except OSError, ProtocolError:
+        return None
+    return max((line.time for line in note.lines if len(line.signature) > _LOG_SIGNATURE_BYTES), default=None)
 
 
 class Reader:
-    """One person's browser. ``faults`` are errors of the page's script, and breaches of its content policy."""
+    """One person's browser. ``faults`` are errors of the page's script, and breaches of its content policy.
+
+    Its clock follows the log that it opens, unless a test has set ``has_own_clock``.
+    """
 
     def __init__(self, page: Page) -> None:
         self.page = page
         self.faults: list[str] = []
+        self.has_own_clock = False
         page.set_default_timeout(PATIENCE_MS)
         page.on("pageerror", lambda error: self.faults.append(str(error)))
         page.on("console", lambda said: self.faults.append(said.text) if "Security Policy" in said.text else None)
@@ -87,8 +112,20 @@ class Reader:
     def open(self, address: str, place: str = "") -> str:
         """Load the page anew, and return the state that it comes to."""
         self.page.goto("about:blank")
+        if not self.has_own_clock:
+            self._follow_clock_of(address)
         self.page.goto(f"{address}#/{place}")
         return self.settle()
+
+    def _follow_clock_of(self, address: str) -> None:
+        """Read a log with a fixed date an hour after it was signed, so that today's date decides no answer."""
+        folder = _FOLDERS.get(address)
+        signed_at = None if folder is None else _read_signing_time(folder)
+        offset = 0.0
+        if signed_at is not None and not 0 <= time.time() - signed_at <= _HOUR_SECONDS:
+            offset = signed_at + _HOUR_SECONDS - time.time()
+        now = f"Math.round(performance.timeOrigin + performance.now() + {1_000 * offset})"
+        self.page.add_init_script(f"Date.now = () => {now}")
 
     def go(self, place: str) -> str:
         """Go to another place of the page that is loaded."""

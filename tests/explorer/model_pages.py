@@ -149,6 +149,7 @@ def main(out: Path, width: str = "1280", scheme: str = "light", locale: str = "e
         launch() as browser,
         read(browser, **options) as reader,
     ):
+        reader.has_own_clock = True
         reader.page.clock.set_fixed_time(world.state.time / 1000)
         for number, (case, answers) in enumerate(CASES.items(), 1):
             reader.open(site.address, place_of(case))

@@ -138,6 +138,7 @@ def test_defect_a_mirror_says_that_it_has_no_live_status(
     reader: Reader, site: Host, told: Story, fallback: bytes | None
 ) -> None:
     site.fallback = fallback
+    reader.has_own_clock = True
     reader.page.clock.set_fixed_time((told.world.state.time + HOUR_MS) / 1000)
     assert reader.open(site.address, "wall") == "checked"
     assert "A mirror has no live status" in reader.told
@@ -147,6 +148,7 @@ def test_defect_a_mirror_says_that_it_has_no_live_status(
 
 def test_a_node_whose_log_has_halted_still_raises_alarms(reader: Reader, site: Host, told: Story) -> None:
     site.changed["health"] = b'{"health":"ok"}'
+    reader.has_own_clock = True
     reader.page.clock.set_fixed_time((told.world.state.time + HOUR_MS) / 1000)
     assert reader.open(site.address, "wall") == "checked"
     assert ("the log has halted" in reader.told, "no live status" in reader.told) == (True, False)

@@ -153,6 +153,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
     with host(tmp_path / "own") as site, host(tmp_path / "other") as other:
         write_site(world, other.folder)
         write_site(world, site.folder, [Copy("other.example", other.address)])
+        reader.has_own_clock = True
         reader.page.clock.install(time=world.state.time / 1000)
         reader.open(site.address, "wall")
         main = reader.page.locator("main")
@@ -176,6 +177,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
 def test_the_wall_does_not_judge_by_what_another_page_read(reader: Reader, tmp_path: Path) -> None:
     world = tell().world
     with host(write_site(world, tmp_path)) as site:
+        reader.has_own_clock = True
         reader.page.clock.install(time=world.state.time / 1000)
         reader.open(site.address, "record")
         world.add_height(world.make_blocks(LAB, [1]), time=world.state.time + 600_000)

@@ -19,7 +19,7 @@ from glasslog.text.sentences import say
 from verdict.answer_checks import list_faults, requiring_distinct_names
 from verdict.expected import Expected, audit_generated
 from verdict.generator import make_log
-from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS
+from verdict.oracle import CODES, REFUSALS, WARNINGS
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import CreditedLog
 from verdict.record import Finding, Model
@@ -31,7 +31,6 @@ IS_DEFAULT = not {"GLASSLOG_VERDICT_FIRST", "GLASSLOG_VERDICT_LOGS"} & os.enviro
 # Seed 9 is the first with evidence that counts. In seed 34, a member cites a publisher's inner ID (PB10).
 # In seed 37, a watermark is found in the earlier work.
 GROUPS = {"sample": [*SEEDS[:8], 9], "rest": [*SEEDS[8:], 34, 37]} if IS_DEFAULT else {"sample": SEEDS}
-LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 NOT_FROM_OBJECTIONS = ("contested", "contaminated")
 LOGS_PER_PROCESS = 10
 
@@ -110,7 +109,8 @@ def test_every_release_has_the_oracles_objections(cases):
             if sorted(found) != sorted(expected) or told["isCut"]:
                 extra, missing = set(found) - expected, expected - set(found)
                 disagreements.append(f"seed {case.seed}, {question[1]}: {extra=}, {missing=}, cut={told['isCut']}")
-            assert [each["level"] for each in told["objections"]] == [LEVELS[code] for code, _ in found]
+            levels = case.oracle.levels(release, found)
+            assert [each["level"] for each in told["objections"]] == [levels[each] for each in found]
             reached |= {code for code, _ in found}
     assert not disagreements, "\n".join(disagreements)
     assert reached == CODES - {"unreadable-withdrawal"}  # only the dishonest logs of `test_pin_oracle` have that one

@@ -17,12 +17,13 @@ import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, digestOf, filterKinds, flatMapAsync, idsOf, inLogOrder, readClaim, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
+import { checkAge } from "./copy-age.ts";
 import { compareDigests, findBinding } from "./file-listing.ts";
 import { identify } from "./identify.ts";
 import { listEarlierOfVersion, listReleasesOf } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { listObstacles } from "./release-status.ts";
+import { listObstacles, readRefusals } from "./release-status.ts";
 import type { Contents } from "./weights-identity.ts";
 
 type Work = Claim<"model:v1">;
@@ -39,7 +40,7 @@ export interface Target {
 
 /** specs/reference/explorer.md lists what `glasslog verify` does for each verdict. */
 export type Verdict =
-  "same" | "differs" | "partial" | "weights" | "withdrawn" | "conflict" | "key" | "unreleased" | "unsure";
+  "same" | "differs" | "partial" | "weights" | "withdrawn" | "conflict" | "key" | "refused" | "unreleased" | "unsure";
 
 export interface FileCheck extends FileComparison {
   verdict: Verdict;
@@ -145,12 +146,16 @@ export async function checkFiles(
   );
   if (!best) return null;
   const isBehind = isOlderThanProof(log, local);
-  const verdict = judge(best, local.isFolder);
+  let verdict = judge(best, local.isFolder);
+  let { refusals } = best;
+  if (verdict === "same" && best.release) {
+    ({ verdict, refusals } = await judgeMatch(claims, log, best.release, toTrustedAs(target.author, best.work.author)));
+  }
   return {
     ...best,
-    verdict: verdict === "same" && (isBehind || claims.isCut) ? "unsure" : verdict,
+    verdict: verdict === "same" && isBehind ? "unsure" : verdict,
     thing: toArtifactRef(artifactOf(best.work)),
-    objections: [...new Set(best.refusals.flatMap(({ indices }) => indices))],
+    objections: [...new Set(refusals.flatMap(({ indices }) => indices))],
     isBehind,
     isCut: claims.isCut,
   };
@@ -222,6 +227,22 @@ export function judgeFiles(
   if (codes.includes("withdrawn")) return "withdrawn";
   if (codes.length) return codes.every((code) => code === "version-conflict") ? "conflict" : "key";
   return refusals.length ? "unsure" : "same";
+}
+
+/**
+ * Return the verdict on a release or pin that has the local files, and no obstacle of its own.
+ * This reads its lineage, which costs many requests, so it is not done for every candidate.
+ */
+export async function judgeMatch(
+  claims: Claims,
+  log: Log,
+  work: Claim,
+  trustedAs?: string,
+): Promise<{ verdict: Verdict; refusals: Objection[] }> {
+  const { refusals, isComplete } = await readRefusals(claims, log, work, trustedAs);
+  if (refusals.length) return { verdict: "refused", refusals };
+  const isCertain = isComplete && !claims.isCut && !checkAge(log);
+  return { verdict: isCertain ? "same" : "unsure", refusals };
 }
 
 /** A forged checkpoint, or one of another epoch, is ignored. */

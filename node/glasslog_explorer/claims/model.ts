@@ -32,6 +32,7 @@ import {
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices, mayHideEarlierClaim } from "./competing.ts";
+import { checkAge } from "./copy-age.ts";
 import { isExaminer } from "./examiner-checks.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
 import { listExaminations } from "./findings.ts";
@@ -93,7 +94,7 @@ export async function describeModel(
   const trustedAs = toTrustedAs(requested, first.author);
   const { indices, facts, ...content } = await describeFacts(claims, log, known, trustedAs);
   const isPartlyRead = content.isPartlyRead || mayBeContested;
-  const answer = await writeAnswer(claims, { ...facts, competing, isPartlyRead });
+  const answer = await writeAnswer(claims, { ...facts, competing, isPartlyRead, tooOld: checkAge(log) });
   const cited = [...listClaimIndices(competing), ...answer.rows.flatMap(({ items }) => items)];
   const all = new Set([...indices, ...cited.flatMap((each) => each.indices)]);
   const { name: called } = finding

@@ -34,7 +34,7 @@ export async function toFlags(claims: Claims, objection: Objection, trustedAs?: 
     const thing = code === "withdrawn" ? undefined : await findPage(claims, about);
     return [{ kind, level, ...(await describeWithdrawal(claims, about, cause)), ...(thing && { thing }) }];
   }
-  if (about.kind === "pin:v1" && cause?.kind === "pin:v1") return [describeDisagreement(about, cause)];
+  if (about.kind === "pin:v1" && cause?.kind === "pin:v1") return [{ ...describeDisagreement(about, cause), level }];
   if (code === "version-conflict") {
     const sentence = say("site.objection.version-conflict", {
       author: about.author,
@@ -67,10 +67,10 @@ function describeUncited(about: Claim, { author, predicate }: Withdrawal): Sente
   return say("site.claims.withdrawn.any", { author, name, ...withdrawalValues(predicate) });
 }
 
-function describeDisagreement(pin: LoggedPin, other: LoggedPin): Warning {
+function describeDisagreement(pin: LoggedPin, other: LoggedPin): Omit<Warning, "level"> {
   const files = listNames((comparePins(pin.predicate, other.predicate) ?? []).map((name) => truncate(name)));
   const sentence = say("site.pin.disagree", { author: pin.author, other: other.author, files });
-  return { kind: "pins-disagree", level: "warning", sentence, indices: [pin.index, other.index] };
+  return { kind: "pins-disagree", sentence, indices: [pin.index, other.index] };
 }
 
 /** Return an objection as a note; none if it is a flag, or a competing claim, which pages show side by side. */

@@ -13,14 +13,15 @@ const LEVEL_OF = {
   "name-compromised": "refusal",
   "not-credited": "refusal",
   "version-conflict": "refusal",
+  "source-withdrawn": "refusal",
+  "source-compromised": "refusal",
+  suspended: "refusal",
+  "unreadable-withdrawal": "refusal",
 
-  "source-withdrawn": "warning",
-  "source-compromised": "warning",
-  suspended: "warning",
+  // These become refusals if they are corroborated.
   "replay-diverged": "warning",
   evidence: "warning",
   "pins-disagree": "warning",
-  "unreadable-withdrawal": "warning",
 
   "source-replaced": "note",
   "uncited-withdrawal": "note",
@@ -34,6 +35,16 @@ const LEVEL_OF = {
 } as const satisfies Record<string, Level>;
 
 export type Code = keyof typeof LEVEL_OF;
+
+/** The refusals which show that an entry itself is withdrawn, or is not what its author stands for. */
+const FINAL: readonly Code[] = [
+  "withdrawn",
+  "disowned",
+  "key-compromised",
+  "name-compromised",
+  "not-credited",
+  "version-conflict",
+];
 
 /** Something that the log has against a model. `objection-text.ts` words it. */
 export interface Objection {
@@ -51,4 +62,8 @@ export function objection(code: Code, about: Claim, causes: readonly { index: nu
 
 export function isRefusal({ level }: Objection): boolean {
   return level === "refusal";
+}
+
+export function isFinal({ code }: Objection): boolean {
+  return FINAL.includes(code);
 }

@@ -10,6 +10,7 @@ import {
   countDifferences,
   digestsOf,
   judgeFiles,
+  judgeMatch,
   listRoots,
   listSought,
   type Verdict,
@@ -62,7 +63,7 @@ export async function checkPins(finder: Finder, log: Log, local: LocalFiles, ind
   const verdict = judgeFiles(best, best.refusals, local.isFolder);
   return {
     ...best,
-    verdict: verdict === "same" && claims.isCut ? "unsure" : verdict,
+    verdict: verdict === "same" ? (await judgeMatch(claims, log, best.pin)).verdict : verdict,
     status,
     others: rest.map(({ pin }) => pin),
     hasRivals: rest.some((other) => other.refusals.length > 0 || countDifferences(other) > countDifferences(best)),

@@ -17,7 +17,7 @@ import {
   rootOf,
   sourceKey,
 } from "./logged-pins.ts";
-import { listRefusals } from "./release-status.ts";
+import { listFinalRefusals } from "./release-status.ts";
 import { describePinStatus } from "./status.ts";
 import type { Status } from "./types.ts";
 import { listOwnUnreadable } from "./unreadable-withdrawals.ts";
@@ -65,7 +65,7 @@ export async function describePin(finder: Finder, log: Log, index: number): Prom
 }
 
 async function compare(claims: Claims, log: Log, pin: LoggedPin, other: LoggedPin): Promise<Observation["state"]> {
-  const refusals = await listRefusals(claims, log, other);
+  const refusals = await listFinalRefusals(claims, log, other);
   if (refusals.length) return refusals.some(({ code }) => code === "withdrawn") ? "withdrawn" : "doubted";
   if ((await listOwnUnreadable(claims, other)).length) return "doubted";
   if (other === pin || hasAllFiles(other.predicate, pin.predicate)) return "same";

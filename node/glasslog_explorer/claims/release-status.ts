@@ -12,9 +12,9 @@
  *
  * A pin has steps 1 and 2, and then those of PN6 in specs/protocol/pins.md.
  *
- * Only steps 1 to 3 can refuse. No step reads a publisher that is neither the author nor cited, because anybody can
- * become one (PB11). If a limit leaves an entry unread, `claims` is marked as cut, and the caller must not
- * present the absence of an objection as a result.
+ * No step reads a publisher that is neither the author nor cited, because anybody can become one (PB11). If a limit
+ * leaves an entry unread, `claims` is marked as cut, and the caller must not present the absence of an objection as a
+ * result.
  */
 
 import { equal, toHex } from "../verifier/bytes.ts";
@@ -36,6 +36,7 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { listCompromises } from "./compromised-keys.ts";
+import { corroborate } from "./corroboration.ts";
 import { nameEntry, toWork } from "./declared-bases.ts";
 import { isExaminer } from "./examiner-checks.ts";
 import { isAdverse } from "./finding-weighing.ts";
@@ -48,7 +49,7 @@ import {
   listEarlierOfVersion,
   pairRelease,
 } from "./logged-releases.ts";
-import { isRefusal, LEVELS, type Level, type Objection, objection } from "./objections.ts";
+import { isFinal, isRefusal, LEVELS, type Level, type Objection, objection } from "./objections.ts";
 import { listDeclaredBases, listPinnedSources, listReleasedModels, type PinnedSource } from "./pinned-sources.ts";
 import { flags, type WeighedResults, weighResults } from "./result-weighing.ts";
 import { listLastingUnreadable, listOwnUnreadable } from "./unreadable-withdrawals.ts";
@@ -84,21 +85,37 @@ export async function releaseStatus(claims: Claims, log: Log, work: Claim, trust
     work.kind === "pin:v1" ? checkPin(claims, log, work) : checkLineage(claims, log, released?.model ?? work),
     listOtherLicences(claims, work, released?.model ?? work),
   ]);
-  return [...arrange(found.flat()), ...(released ? await listOtherReleases(claims, released) : [])];
+  const weighed = await corroborate(claims, log, work, found.flat());
+  return [...arrange(weighed), ...(released ? await listOtherReleases(claims, released) : [])];
 }
 
-/** Return only the refusals of `releaseStatus`. They need no lineage, which costs many requests in a long log. */
-export async function listRefusals(claims: Claims, log: Log, work: Claim, trustedAs?: string): Promise<Objection[]> {
-  return arrange(await checkRelease(claims, log, work, trustedAs)).filter(isRefusal);
+/** Return only the final refusals of `releaseStatus`. They need no lineage, which costs many requests in a long log. */
+export async function listFinalRefusals(
+  claims: Claims,
+  log: Log,
+  work: Claim,
+  trustedAs?: string,
+): Promise<Objection[]> {
+  return arrange(await checkRelease(claims, log, work, trustedAs)).filter(isFinal);
 }
 
 /**
- * Return what keeps local files from matching a release or a pin: its refusals, and its author's unreadable withdrawals.
+ * Return the refusals of a release or pin whose files match, including those in its lineage, and whether a limit may
+ * have hidden one.
+ */
+export async function readRefusals(claims: Claims, log: Log, work: Claim, trustedAs?: string) {
+  const view = claims.apart();
+  const objections = await releaseStatus(view, log, work, trustedAs);
+  return { refusals: objections.filter(isRefusal), isComplete: !view.mayHideFlags };
+}
+
+/**
+ * Return what keeps local files from matching a release or a pin: its final refusals and unreadable withdrawals.
  * `measured` is its model attestation or the pin itself, with the digests that were computed from the files.
  */
 export async function listObstacles(claims: Claims, log: Log, work: Claim, measured: Contents, trustedAs?: string) {
   const found = await Promise.all([
-    listRefusals(claims, log, work, trustedAs),
+    listFinalRefusals(claims, log, work, trustedAs),
     checkOwnUnreadable(claims, work),
     listForWeights(claims, measured).then((all) => all.map((withdrawal) => objection("withdrawn", work, [withdrawal]))),
     work.kind === "release:v1" && measured.kind === "model:v1"
@@ -215,7 +232,7 @@ async function checkAdmission(claims: Claims, log: Log, signed: Claim, relayed: 
   return notices.length ? [objection("key-compromised", signed, notices)] : [];
 }
 
-/** Warn of a suspension, unless the publisher has merely moved to another sponsor. */
+/** Report a suspension, unless the publisher has merely moved to another sponsor. */
 function checkSuspension(signed: Claim, relayed: Relayed): Objection[] {
   const latest = (name: string) => listAdmissions(relayed, name).at(-1);
   const hasActiveName = relayed.publisher.currentNames.some((name) => latest(name)?.isActive);
@@ -334,10 +351,10 @@ async function checkBase(claims: Claims, derived: Claim, pins: Claim[], weights:
   return [...withdrawn, ...toUnreadable(derived, unreadable)];
 }
 
-/** Return why VD3 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
+/** Return why VD3 discredits a cited attestation. A citation names one envelope, and so does not rest on a name. */
 async function findDoubt(claims: Claims, log: Log, source: Claim): Promise<Objection | undefined> {
   const publisher = source.entry.relayed?.publisher;
-  return (await checkSigner(claims, log, source, publisher && toHex(publisher.id))).find(isRefusal);
+  return (await checkSigner(claims, log, source, publisher && toHex(publisher.id))).find(isFinal);
 }
 
 /** Step 5: report the diverged replays, and the links against the work or a source. Only those that count can warn. */
@@ -403,7 +420,7 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
   const found = await Promise.all([
     flatMapAsync(observations, async (other) => {
       const disagrees = !!comparePins(pin.predicate, other.predicate)?.length;
-      const isStanding = disagrees && !(await listRefusals(claims, log, other)).length;
+      const isStanding = disagrees && !(await listFinalRefusals(claims, log, other)).length;
       const level: Level = other.author === pin.author || isExaminer(other) ? "warning" : "note";
       return isStanding ? [{ ...objection("pins-disagree", pin, [other]), level }] : [];
     }),
@@ -444,16 +461,25 @@ export async function listObjections(claims: Claims, log: Log, own: readonly Cla
   const counted = await claims.effective(logged);
   const judged = await Promise.all(
     (counted.length ? counted : logged).map(async (work) => {
-      const [title, refusals] = await Promise.all([titleOf(claims, work), listRefusals(claims, log, work, trustedAs)]);
+      const [title, refusals] = await Promise.all([
+        titleOf(claims, work),
+        listFinalRefusals(claims, log, work, trustedAs),
+      ]);
       return { work, title, refusals: refusals.length };
     }),
   );
   // A version that was logged several times is represented by the entry that `glasslog verify` would accept.
-  const best = new Map<string, (typeof judged)[number]>();
-  for (const each of judged) {
-    if (each.refusals <= (best.get(each.title)?.refusals ?? Infinity)) best.set(each.title, each);
-  }
-  return flatMapAsync([...best.values()], ({ work }) => releaseStatus(claims, log, work, trustedAs));
+  // That is the latest one with the fewest final refusals and, among those, with the fewest refusals of any kind.
+  return flatMapAsync([...Map.groupBy(judged, ({ title }) => title).values()], async (entries) => {
+    const soundest = keepFewest(entries, ({ refusals }) => refusals);
+    const statuses = await Promise.all(soundest.map(({ work }) => releaseStatus(claims, log, work, trustedAs)));
+    return keepFewest(statuses, (objections) => objections.filter(isRefusal).length).at(-1) ?? [];
+  });
+}
+
+function keepFewest<T>(items: readonly T[], count: (item: T) => number): T[] {
+  const fewest = Math.min(...items.map(count));
+  return items.filter((item) => count(item) === fewest);
 }
 
 async function titleOf(claims: Claims, work: Claim): Promise<string> {

@@ -1,5 +1,6 @@
 /** Render the comparison of local files with a release: what the log has against it, the verdict, and each file. */
 
+import { checkAge } from "../claims/copy-age.ts";
 import type { FileCheck, Verdict } from "../claims/file-check.ts";
 import { type ArtifactRef, addressOf, type Status } from "../claims/index.ts";
 import type { FileRow } from "../files/compare.ts";
@@ -49,6 +50,7 @@ export const VERDICT_TONES: Record<Verdict, Tone> = {
   withdrawn: "flagged",
   conflict: "flagged",
   key: "flagged",
+  refused: "flagged",
   partial: "plain",
   weights: "plain",
   unreleased: "plain",
@@ -86,7 +88,8 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
   // Anybody can attest public weights beside files of their own, and ship a proof of that.
   const [earliest] = [...claims, ...(standing?.claims ?? [])].sort((a, b) => (a.index ?? 0) - (b.index ?? 0));
   const first = earliest?.author === thing.author ? undefined : earliest;
-  const isClear = !!status && !isFlagged(status) && !status.isCut && !first;
+  // The page does not read the entries that no witness has cosigned, and `glasslog verify` may refuse for one (N10).
+  const isClear = !!status && !isFlagged(status) && !status.isCut && !first && !log.witnessed?.unread;
   // The command refuses a publisher's first name if the publisher has since left that sponsor (VD3).
   const signer = (release ?? work).entry.relayed?.credit.name ?? work.author;
   const verify = ["verify", selection.folder ?? selection.files[0]?.name ?? ".", "--publisher", signer];
@@ -94,7 +97,7 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
     lead: [
       standing ? statusNotices(status) : element("p", { class: "unflagged pending" }, say("site.check.reading-status")),
       first && notice("flagged", say("site.check.not-first", { author: first.author ?? "" }), compareLink(first)),
-      describeVerdict(check, context, isClear),
+      describeVerdict(log, check, context, isClear),
       panel(say("site.check.actual"), list(actual.map(compareLink), "entries")),
     ],
     body: describeRows(check, selection),
@@ -114,7 +117,12 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
   };
 }
 
-function describeVerdict(check: FileCheck, { remarks, standing }: CheckContext, isClear: boolean): HTMLElement {
+function describeVerdict(
+  log: Log,
+  check: FileCheck,
+  { remarks, standing }: CheckContext,
+  isClear: boolean,
+): HTMLElement {
   const { verdict, thing, work, release, rows, weights, objections } = check;
   const values = { name: thing.name, author: work.author };
   const tone = verdict === "same" && !isClear ? "plain" : VERDICT_TONES[verdict];
@@ -137,6 +145,7 @@ function describeVerdict(check: FileCheck, { remarks, standing }: CheckContext, 
       check.skipsSignature && say("site.check.signature"),
       verdict === "same" && say("site.check.paths"),
       verdict === "same" && say("site.check.limit"),
+      verdict === "unsure" && checkAge(log),
       check.isBehind && say("site.check.behind"),
       (check.isCut || standing?.status?.isCut) && say("site.cut"),
       sources([work.index, ...(release ? [release.index] : []), ...objections]),

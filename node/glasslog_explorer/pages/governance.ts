@@ -1,5 +1,6 @@
 /** The governance page: who runs the log, who could halt or fork it, and how to verify this page. */
 
+import { signedAt } from "../claims/copy-age.ts";
 import { say } from "../sentences.ts";
 import { sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
@@ -25,7 +26,7 @@ import { offerPolicy, POLICY_FILE } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { compareWith, listOtherCopies, visit } from "./session.ts";
-import { describeCompared, describeWitnessed, signedAt } from "./verification-state.ts";
+import { describeCompared, describeWitnessed } from "./verification-state.ts";
 
 export const showRecord: Page = async (screen) => {
   screen.begin(say("site.record.title"), aside(say(isBuiltForConsortium() ? "page.about" : "page.about.controlled")));

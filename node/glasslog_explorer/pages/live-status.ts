@@ -1,5 +1,6 @@
 /** The live status page for an operations room: signers, the state of the copies, and alerts. */
 
+import { signedAt } from "../claims/copy-age.ts";
 import { listAlerts } from "../claims/index.ts";
 import { type SentenceValue, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
@@ -13,7 +14,7 @@ import { addRows, drawRow, readStatus } from "./results.ts";
 import { href } from "./routes.ts";
 import type { Page, PageContent, Screen } from "./screen.ts";
 import { type CopyComparison, compareWith, listOtherCopies, readAgain, refreshSession, type Visit } from "./session.ts";
-import { describeCompared, signedAt } from "./verification-state.ts";
+import { describeCompared } from "./verification-state.ts";
 
 /** Validators sign at least this often, even while the log is idle (specs/protocol/log.md, L9). */
 const ROUND_MS = 10_000;

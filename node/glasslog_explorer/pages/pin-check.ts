@@ -1,10 +1,12 @@
 /** Render the comparison of local files with a pin. It names the pinner as an observer, never as the model's author. */
 
+import { checkAge } from "../claims/copy-age.ts";
 import type { Verdict } from "../claims/file-check.ts";
 import { type LoggedPin, namePin, toPinRef } from "../claims/logged-pins.ts";
 import type { PinCheck } from "../claims/pin-check.ts";
 import type { Selection } from "../files/folder.ts";
 import { say } from "../sentences.ts";
+import type { Log } from "../verifier/log.ts";
 import { artifactLink, aside, fold, notice, panel, paragraph, sources } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { countRows, describeRows, OFFERED, VERDICT_TONES } from "./file-check.ts";
@@ -22,13 +24,14 @@ const HEADINGS: Partial<Record<Verdict, string>> = {
   partial: "site.pin.check.partial",
   withdrawn: "site.pin.check.refused",
   key: "site.pin.check.refused",
+  refused: "site.check.verdict.refused",
 };
 
 export async function describePinCheck(opened: Visit, check: PinCheck, selection: Selection, remarks: Child) {
   const { pin, status, others } = check;
   const path = selection.folder ?? selection.files[0]?.name ?? ".";
   const content: PageContent = {
-    lead: [statusNotices(status), describeVerdict(check, remarks)],
+    lead: [statusNotices(status), describeVerdict(opened.log, check, remarks)],
     body: describeRows(check, selection),
     side: [
       panel(say("site.check.compared"), [
@@ -44,10 +47,10 @@ export async function describePinCheck(opened: Visit, check: PinCheck, selection
   return content;
 }
 
-function describeVerdict(check: PinCheck, remarks: Child): HTMLElement {
+function describeVerdict(log: Log, check: PinCheck, remarks: Child): HTMLElement {
   const { verdict, pin, status, rows, weights, hasRivals } = check;
   // Anybody can pin public weights beside files of their own.
-  const isClear = !isFlagged(status) && !hasRivals;
+  const isClear = !isFlagged(status) && !hasRivals && !log.witnessed?.unread;
   const box = notice(
     verdict === "same" && !isClear ? "plain" : VERDICT_TONES[verdict],
     say(HEADINGS[verdict] ?? "site.pin.check.unsure", { name: namePin(pin), author: pin.author }),
@@ -59,6 +62,7 @@ function describeVerdict(check: PinCheck, remarks: Child): HTMLElement {
       verdict === "partial" && say("site.check.choose-folder"),
       say("site.pin.meaning"),
       verdict === "same" && say("site.check.limit"),
+      verdict === "unsure" && checkAge(log),
       status.isCut && say("site.cut"),
       sources([pin.index]),
     ),

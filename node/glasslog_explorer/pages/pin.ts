@@ -1,6 +1,7 @@
 /** The page of a pinned model: who received which files from where, what its model card claims, and its family. */
 
 import { distinct } from "../claims/claim.ts";
+import { checkAge } from "../claims/copy-age.ts";
 import { resourceName } from "../claims/formatting.ts";
 import { type LoggedPin, namePin, rootOf, toPinRef } from "../claims/logged-pins.ts";
 import { describePin, type Observation, type PinPage } from "../claims/pin.ts";
@@ -92,7 +93,7 @@ export const showPin: Page = async (screen, argument) => {
       statusNotices(status),
       status.isCut
         ? unreadNotice()
-        : !isFlagged(status) && element("p", { class: "unflagged" }, say("site.pin.unflagged")),
+        : !isFlagged(status) && !checkAge(log) && element("p", { class: "unflagged" }, say("site.pin.unflagged")),
       panel(say("site.pin.claimed"), list(claims)),
       family,
     ],

@@ -1,5 +1,6 @@
 /** Render the three verification states: checked, cannot be checked, and contradicts its signatures. */
 
+import { checkAge, signedAt } from "../claims/copy-age.ts";
 import type { Coverage } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
@@ -62,7 +63,9 @@ export function markChecked({ log, history }: Visit, coverage: Coverage, copies:
 
 /** Warn that the page may lack entries. Unlike the mark's details, this is always visible. */
 export function describeCautions({ log, history }: Visit, coverage: Coverage): Child {
+  const tooOld = checkAge(log);
   const cautions = [
+    ...(tooOld ? [tooOld] : []),
     ...(history === "older" ? [say("site.checked.history.older")] : []),
     ...(log.witnessed?.unread ? [say("site.coverage.unwitnessed", { count: log.witnessed.unread })] : []),
     ...describeGaps(coverage),
@@ -74,12 +77,6 @@ export function describeCautions({ log, history }: Visit, coverage: Coverage): C
 /** Name the witnesses that the trust policy requires and that cosigned; null if it requires none. */
 export function describeWitnessed({ witnessed }: Log): Sentence | null {
   return witnessed && say("site.checked.witnessed", { names: { list: witnessed.names, and: true } });
-}
-
-/** Return the median of the signers' timestamps, which one wrong clock cannot move; or the witnesses' earlier time. */
-export function signedAt({ cosigners, witnessed }: Log): number {
-  const times = cosigners.map((cosigner) => cosigner.time).sort((a, b) => a - b);
-  return Math.min(times[Math.floor((times.length - 1) / 2)] ?? 0, witnessed?.time ?? Infinity);
 }
 
 /** Say how much of the log a search covers, and who vouches for the index. */

@@ -1,10 +1,12 @@
 /** Print the pages' content for mirrors, with sentences rendered in English. Also parse and grade predicates. */
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { findArtifact } from "../../../node/glasslog_explorer/claims/attribution.ts";
 import { type GradedFinding, regrade } from "../../../node/glasslog_explorer/claims/grading.ts";
 import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
 import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
+import { signedAt } from "../../../node/glasslog_explorer/claims/copy-age.ts";
 import { describeFamily } from "../../../node/glasslog_explorer/claims/family.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
 import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/predicate-parser.ts";
@@ -32,13 +34,19 @@ type Question =
   | [what: "entry" | "credit" | "proof" | "alerts", number: number];
 
 interface Request {
-  logs?: { folder: string; policy: string; genesis: string; questions: Question[] }[];
+  /** `age` is the time in seconds between a log's checkpoint and the questions, by default none. */
+  logs?: { folder: string; policy: string; genesis: string; age?: number; questions: Question[] }[];
   /** Predicates as CBOR in hexadecimal. */
   read?: [Kind, string][];
   grade?: string[];
   /** Findings to describe in another language: its tag, and the predicate. */
   translate?: [string, string][];
 }
+
+// The logs have fixed dates, and are read at the same time, so each has a clock of its own.
+const clock = new AsyncLocalStorage<number>();
+const readRealClock = Date.now;
+Date.now = () => clock.getStore() ?? readRealClock();
 
 const CATALOGUE = new URL("../../../protocol/glasslog/text/sentences/en.json", import.meta.url);
 const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
@@ -159,7 +167,7 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
 }
 
 /** Each answer comes with how many look-ups it took, and how many entries these gave. */
-async function answer({ folder, policy, genesis, questions }: NonNullable<Request["logs"]>[number]) {
+async function answer({ folder, policy, genesis, age = 0, questions }: NonNullable<Request["logs"]>[number]) {
   const log = await Log.open(folderSource(folder), { policy, genesis: fromHex(genesis) });
   const finder = await openFinder(log);
   const answers = questions.map(async (question) => {
@@ -178,7 +186,8 @@ async function answer({ folder, policy, genesis, questions }: NonNullable<Reques
         return found;
       },
     };
-    return { told: show(await describePages(log, counting, question)), ...cost };
+    const page = await clock.run(signedAt(log) + 1_000 * age, () => describePages(log, counting, question));
+    return { told: show(page), ...cost };
   });
   return Promise.all(answers);
 }

@@ -28,6 +28,8 @@ export interface AnswerFacts {
   flags: readonly Warning[];
   /** A limit left something unread that could flag the model. */
   isPartlyRead: boolean;
+  /** Why the copy of the log is not known to be recent enough; null if it is. */
+  tooOld: Sentence | null;
 }
 
 /** Return the answer about a model that the log has attestations or findings about. `claims` found the facts. */
@@ -52,6 +54,8 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
   if (facts.isPartlyRead) reasons.push(makeItem([say("answer.why.unread")]));
   else if (model.author === undefined) reasons.push(makeItem([say("answer.why.unclaimed")]));
   else if (isAllRead) unstated = await listUnstated(claims, facts.lineage, sources, cards, facts.training, training);
+  const state = decideState(flags, facts);
+  if (state === "unknown" && facts.tooOld) reasons.push(makeItem([facts.tooOld]));
 
   const rows: [RowKey, AnswerItem[]][] = [
     ["why", reasons],
@@ -63,7 +67,6 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
     ["statements", results.listStatements()],
     ["not-stated", unstated],
   ];
-  const state = decideState(flags, facts);
   return {
     state,
     heading: writeHeading(state, model),
@@ -79,11 +82,11 @@ export function writeUnknown(root: Uint8Array, { isSearched }: { isSearched: boo
   return { state: "unknown", heading, rows: [makeRow("why", [reason])], caveat: say("answer.caveat") };
 }
 
-function decideState(flags: readonly Flag[], { results, isPartlyRead }: AnswerFacts): State {
+function decideState(flags: readonly Flag[], { results, isPartlyRead, tooOld }: AnswerFacts): State {
   if (flags.some(({ kind }) => kind === "withdrawn")) return "withdrawn";
   if (flags.length > 0) return "flagged";
   // Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
-  if (isPartlyRead || results.work.author === undefined) return "unknown";
+  if (isPartlyRead || tooOld || results.work.author === undefined) return "unknown";
   return "not-flagged";
 }
 
