@@ -26,8 +26,8 @@ from typing import NamedTuple
 import glasslog
 from explorer.mirrors import write_mirror
 from glasslog.claims.lineage.lineage import trace
+from glasslog.claims.verdict import copy_age
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_api.verify.rules import checkpoint_age
 from glasslog_reader.log_view import open_lookup
 from support.command_line import run_cli
 from verdict import readers
@@ -35,13 +35,12 @@ from verdict.answer_checks import list_faults, requiring_distinct_names
 from verdict.downloads import get_download
 from verdict.expected import Expected
 from verdict.generator import make_log
-from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, having
+from verdict.oracle import CODES, FINAL, having
 from verdict.oracle_weights import is_bound_by_blake3, list_digests
 from verdict.pin_generator import make_pinned_log
 
 ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn", "other-license"}
 _OF_SOURCE = {"withdrawn": "source-withdrawn", "disowned": "source-compromised"}
-_LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 _FLAGS_OF_RULES = {"contaminated"}  # the oracle knows no evaluations
 _INCOMPLETE = "incomplete-search"
 
@@ -123,8 +122,8 @@ class _Comparison:
                 found, expected = readers.read_objections(values), self._oracle.objections(release, identity)
                 self._expect_objections("release_status", subject, found, expected)
                 self._expect("release_status", "repeated objection", subject, len(values), len(found))
-                for value in values:
-                    self._expect("release_status", "level", subject, value["level"], _LEVELS[value["code"]])
+                levels = {(value["code"], tuple(value["indices"])): value["level"] for value in values}
+                self._expect("release_status", "level", subject, levels, self._oracle.levels(release, found))
 
     def _check_contest(self, author, weights):
         oracle, name = self._oracle, self._oracle.name_author(author)
@@ -141,7 +140,7 @@ class _Comparison:
             for each in oracle.log.list_releases(release.author)
             if _describes(oracle.log.find_model(each).body.contents, download)
         ]
-        refusing = REFUSALS | WARNINGS if strict else REFUSALS
+        levels = ("refusal", "warning") if strict else ("refusal",)
         oracle.log.measured = {oracle.log.find_model(each): download.listed for each in matching}
         objections = {each: oracle.objections(each, identity) for each in oracle.log.list_releases(release.author)}
         # VD10: the author's own unreadable withdrawal leaves a release without a verdict, unless it is refused anyway.
@@ -150,7 +149,8 @@ class _Comparison:
             for each in matching
         }
         oracle.log.measured = {}
-        unrefused = [each for each in matching if not having(objections[each] - doubts[each], refusing)]
+        refusing = {each: oracle.having_level(each, found, *levels) for each, found in objections.items()}
+        unrefused = [each for each in matching if not refusing[each] - doubts[each]]
         acceptable = [each.index for each in unrefused if not doubts[each]]
 
         folder = download.write(self._folder / "downloads")
@@ -160,7 +160,9 @@ class _Comparison:
         if unlisted and not acceptable and verdict.reasons == {"VERIFY-08"}:
             return  # a release of these weights lists no files, so `verify` cannot compare the download with it
         is_incomplete = any(code == _INCOMPLETE for code, _ in verdict.objections)
-        if not (strict and is_incomplete):  # that warning is about the search, of which the oracle knows nothing
+        if is_incomplete:  # that is about the search, of which the oracle knows nothing
+            self._expect(reader, "success after an incomplete search", subject, verdict.status == 0, False)
+        else:
             self._expect(
                 reader,
                 "status",
@@ -174,20 +176,20 @@ class _Comparison:
             return
 
         found, expected = having(verdict.objections, CODES), objections[compared]
-        if is_incomplete:  # a search limit may hide a warning or a note, but never a refusal
-            expected = having(expected, REFUSALS) | (expected & found)
+        if is_incomplete:  # a search limit may hide an objection to a source, but never a final refusal
+            expected = having(expected, FINAL) | (expected & found)
         self._expect_objections(reader, f"{subject}, compared with {compared.index}", found, expected)
-        codes = {code for code, _ in found}
         if verdict.status == 0:
             self._expect(reader, "accepted release", subject, verdict.index in acceptable, True)
-            self._expect(reader, "warnings", subject, verdict.warnings - {_INCOMPLETE}, codes & WARNINGS)
+            warnings = {code for code, _ in oracle.having_level(compared, found, "warning")}
+            self._expect(reader, "warnings", subject, verdict.warnings, warnings)
         else:
             self._expect(
                 reader,
                 "reasons",
                 subject,
                 verdict.reasons & CODES,
-                codes & refusing | {code for code, _ in doubts.get(compared, ())},
+                {code for code, _ in found & refusing[compared] | doubts.get(compared, set())},
             )
 
     def _choose_publisher(self, author):
@@ -205,6 +207,11 @@ class _Comparison:
         for flag in flags ^ expected:
             kind = f"extra {flag}" if flag in flags else f"missing {flag}"
             self._expect("flags", kind, f"weights {weights.hex()[:8]} of {publisher}", flags, expected)
+
+        is_success = result.status == 0
+        self._expect(
+            "assess", "success despite a flag", f"weights {weights.hex()[:8]}", is_success and bool(expected), False
+        )
 
         notices = [(notice.kind, notice.indices) for notice in result.details.assessment.notices]
         for fault in list_faults(result.details.value["answer"], notices):
@@ -316,7 +323,7 @@ def main():
     parser.add_argument("--seconds", type=float, default=math.inf, help="stop after this time")
     arguments = parser.parse_args()
     gc.freeze()  # collections would otherwise spend most of their time on the imported modules
-    checkpoint_age.AHEAD_SECONDS_MAX = math.inf  # the logs' clock is fixed, and may be ahead of the real one
+    copy_age.AHEAD_SECONDS_MAX = copy_age.DEFAULT_MAX_AGE = math.inf  # the logs' clock is fixed
     generate = make_pinned_log if arguments.pins else make_log
     started, done, disagreements = time.monotonic(), 0, []
     while done < arguments.count and time.monotonic() - started < arguments.seconds:

@@ -59,9 +59,13 @@ def _search(lookup, oracle, work):
 def _compare_verdict(reader, claims, oracle, work):
     accepted, claim = sorted(map(oracle.name_author, oracle.accepted)), claims.with_publishers.at(work.index)
     subject = f"{reader}, {claim.predicate.NAME} {work.index}, accepting {accepted}"
-    found = {(each.code.value, each.indices) for each in release_status(claims, claim, None, accepted).objections}
+    objections = release_status(claims, claim, None, accepted).objections
+    levels = {(each.code.value, each.indices): each.level.value for each in objections}
+    found = set(levels)
     if found != (expected := expect(oracle, work)):
         yield f"{subject}: extra {sorted(found - expected)}, missing {sorted(expected - found)}"
+    elif levels != oracle.levels(work, expected):
+        yield f"{subject}: the levels are {levels}"
     if isinstance(work.body, Pin):
         confirming = {pin.author for pin in list_confirming(claims, claim, accepted)}
         if confirming != set(map(oracle.name_author, oracle.confirming(work))):

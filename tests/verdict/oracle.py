@@ -15,12 +15,9 @@ from verdict.oracle_lineage import Lineage, is_searchable
 from verdict.oracle_log import Attestation, CreditedLog, have_same_files, is_for_cause
 from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Model, Pin, Release, Segment
 
-REFUSALS = frozenset(
-    ("withdrawn", "disowned", "key-compromised", "name-compromised", "not-credited", "version-conflict")
-)
-WARNINGS = frozenset(
-    ("source-withdrawn", "source-compromised", "suspended", "replay-diverged", "evidence", "unreadable-withdrawal")
-)
+FINAL = frozenset(("withdrawn", "disowned", "key-compromised", "name-compromised", "not-credited", "version-conflict"))
+REFUSALS = FINAL | {"source-withdrawn", "source-compromised", "suspended", "unreadable-withdrawal"}
+WARNINGS = frozenset(("replay-diverged", "evidence"))  # unless they are corroborated
 NOTES = frozenset(
     (
         "source-replaced",
@@ -82,6 +79,31 @@ class Oracle:
         found |= self._check_sources(self._trace(work.author, model.about[1]), withdrawals)
         return found | self._list_competing_claims(model)
 
+    def levels(self, work, objections):
+        """Return the level of each of these objections to a work (VD5)."""
+        levels, causes = {}, {}
+        relied_on = {work.author, *self.accepted}
+        for code, indices in objections:
+            if code in NOTES:
+                levels[code, indices] = "note"
+            elif code not in (*WARNINGS, "pins-disagree"):
+                levels[code, indices] = "refusal"
+            else:
+                cause = next(each for each in self.log.attestations if each.index == indices[0])
+                is_chosen = cause.author in relied_on or cause.author in cause.entry.validators
+                if code == "pins-disagree" and not is_chosen:
+                    levels[code, indices] = "note"
+                else:
+                    causes[code, indices] = cause
+        for (code, indices), cause in causes.items():
+            alike = [each for (other, _), each in causes.items() if other == code]
+            is_corroborated = cause.author in relied_on or _find_enough_validators(alike)
+            levels[code, indices] = "refusal" if is_corroborated else "warning"
+        return levels
+
+    def having_level(self, work, objections, *wanted):
+        return {objection for objection, level in self.levels(work, objections).items() if level in wanted}
+
     def statuses(self, author, weights):
         """Return the objections that a reader who starts from weights gives, by log index of the release (VD6)."""
         works = [release for release in self.log.list_releases(author) if release.about == (MODEL, weights)]
@@ -89,7 +111,12 @@ class Oracle:
         works = [work for work in works if not self.log.is_retracted(work)] or works
         objections = {work: self.objections(work) for work in works}
         chosen = {}
-        for work in sorted(works, key=lambda work: (len(having(objections[work], REFUSALS)), -work.index)):
+
+        def rank(work):
+            refusals = self.having_level(work, objections[work], "refusal")
+            return len(having(refusals, FINAL)), len(refusals), -work.index
+
+        for work in sorted(works, key=rank):
             chosen.setdefault(self.title(work), work)
         return {work.index: objections[work] for work in chosen.values()}
 
@@ -173,15 +200,8 @@ class Oracle:
         covering = [notice for notice in self.log.every(CompromiseNotice) if _covers(notice.body, entry)]
         if own := [notice.index for notice in covering if notice.author == entry.member]:
             return {("key-compromised", (own[0],))}
-        for last in covering:
-            validators = last.entry.validators
-            first_notices = {}
-            for notice in covering:
-                if notice.index <= last.index and notice.author in validators:
-                    first_notices.setdefault(notice.author, notice.index)
-            tolerated = (len(validators) - 1) // 3
-            if len(first_notices) > tolerated:
-                return {("key-compromised", tuple(sorted(first_notices.values())))}
+        if enough := _find_enough_validators(covering):
+            return {("key-compromised", enough)}
         return set()
 
     def _check_name(self, attestation, name):
@@ -218,7 +238,7 @@ class Oracle:
         for attestations in cited.values():
             withdrawals.update(self._list_source_withdrawals(attestations))
             in_order = sorted(attestations, key=lambda each: each.index)
-            refusals = [having(self._check_signer(each, each.author), REFUSALS) for each in in_order]
+            refusals = [having(self._check_signer(each, each.author), FINAL) for each in in_order]
             if all(refusals):
                 _, cause = min(refusals[0])  # `disowned` sorts first
                 found.add(("source-compromised", cause))
@@ -273,6 +293,21 @@ class Oracle:
             min(work.index for work in works if work.author == member) for member in members - {model.author}
         ]
         return {("competing-claim", (index,)) for index in first_indices}
+
+
+def _find_enough_validators(attestations):
+    """Return the log indices of the first attestations of f + 1 validators of one epoch, if there are so many."""
+    in_order = sorted(attestations, key=lambda each: each.index)
+    for last in in_order:
+        validators = last.entry.validators
+        first_indices = {}
+        for each in in_order:
+            if each.index <= last.index and each.author in validators:
+                first_indices.setdefault(each.author, each.index)
+        tolerated = (len(validators) - 1) // 3
+        if len(first_indices) > tolerated:
+            return tuple(sorted(first_indices.values()))
+    return ()
 
 
 def _covers(notice, entry):

@@ -5,7 +5,7 @@ Like `verdict.oracle`, this is written from the specification and imports nothin
 
 from copy import copy
 
-from verdict.oracle import REFUSALS, Oracle, having
+from verdict.oracle import FINAL, Oracle, having
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import is_for_cause
 from verdict.oracle_weights import confirms, differ, list_digests, weigh_root
@@ -75,7 +75,7 @@ class PinOracle(Oracle):
         return {withdrawal for author in authors for withdrawal in self.log.list_lasting(author, weights, listing)}
 
     def _is_standing(self, pin):
-        return not self.log.list_withdrawals(pin) and not having(self._check_signer(pin, None), REFUSALS)
+        return not self.log.list_withdrawals(pin) and not having(self._check_signer(pin, None), FINAL)
 
     def confirming(self, pin):
         """Return the other authors whose observations confirm a pin."""
