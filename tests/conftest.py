@@ -17,6 +17,8 @@ import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
+from glasslog.claims.verdict import copy_age
+from glasslog.claims.verdict.copy_age import AHEAD_SECONDS_MAX, DEFAULT_MAX_AGE
 from glasslog_host import free_ports
 from support.paths import WORKER_SITE
 
@@ -93,6 +95,13 @@ def allow_the_fixed_date_of_test_logs() -> Generator[None]:
         patch.setattr("glasslog.claims.verdict.copy_age.AHEAD_SECONDS_MAX", 10**9)
         patch.setattr("glasslog.claims.verdict.copy_age.DEFAULT_MAX_AGE", 10**9)
         yield
+
+
+@pytest.fixture
+def real_age_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Restore the limits on a checkpoint's age, for a test that sets the clock."""
+    monkeypatch.setattr(copy_age, "AHEAD_SECONDS_MAX", AHEAD_SECONDS_MAX)
+    monkeypatch.setattr(copy_age, "DEFAULT_MAX_AGE", DEFAULT_MAX_AGE)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -51,7 +51,7 @@ def set_clock(monkeypatch, seconds):
 
 
 @pytest.fixture
-def log(tmp_path, monkeypatch):
+def log(tmp_path, monkeypatch, real_age_limits):
     monkeypatch.chdir(tmp_path)
     log = ApprovedModels()
     set_clock(monkeypatch, log.signed_at + 60)
@@ -463,7 +463,7 @@ def test_the_command_runs_only_after_success_with_the_verified_path_and_no_shell
     refused = run_with(log, weights("other"), "--", *SHOW, "{}")
     assert (refused.returncode, refused.stdout) == (1, "")
     tolerated = run_with(log, "other", "--warn-only", "--", *SHOW, "{}")
-    assert (tolerated.returncode, tolerated.stderr.split()[0]) == (7, "REFUSED:")
+    assert (tolerated.returncode, tolerated.stderr.splitlines()[1]) == (7, "REFUSED: other")
 
 
 @pytest.mark.usefixtures("_process_clock")

@@ -11,9 +11,7 @@ import pytest
 import glasslog
 from api.test_log_copies import CopiedLog
 from explorer.javascript import ask
-from glasslog.claims.verdict import copy_age
-from glasslog.claims.verdict.copy_age import DEFAULT_MAX_AGE
-from glasslog.ledger.timestamps import AHEAD_SECONDS_MAX, format_timestamp
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.release import Release
@@ -44,13 +42,10 @@ class AssessedLog(CopiedLog):
 
 
 @pytest.fixture
-def log(tmp_path, monkeypatch):
+def log(tmp_path, monkeypatch, real_age_limits):
     monkeypatch.chdir(tmp_path)
     made = AssessedLog()
     monkeypatch.setattr(time, "time", lambda: made.signed_at + made.age)
-    # conftest.py lifts these limits.
-    monkeypatch.setattr(copy_age, "AHEAD_SECONDS_MAX", AHEAD_SECONDS_MAX)
-    monkeypatch.setattr(copy_age, "DEFAULT_MAX_AGE", DEFAULT_MAX_AGE)
     return made
 
 

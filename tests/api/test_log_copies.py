@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from glasslog.ledger.timestamps import AHEAD_SECONDS_MAX
 from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_api.verify.rules import checkpoint_age
 from glasslog_reader.light.state_file import StateFile
@@ -43,11 +42,10 @@ class CopiedLog(ApprovedModels):
 
 
 @pytest.fixture
-def log(tmp_path, monkeypatch):
+def log(tmp_path, monkeypatch, real_age_limits):
     monkeypatch.chdir(tmp_path)
     made = CopiedLog()
     monkeypatch.setattr(checkpoint_age, "time", SimpleNamespace(time=lambda: made.signed_at))
-    monkeypatch.setattr(checkpoint_age, "AHEAD_SECONDS_MAX", AHEAD_SECONDS_MAX)  # conftest.py lifts this limit
     return made
 
 
@@ -58,11 +56,11 @@ def list_state_files():
 def test_an_unwitnessed_withdrawal_counts_and_an_unwitnessed_pin_does_not(log):
     base, _, _ = log.pin(LAB, "base"), log.pin(LAB, "tuned", bases=["org/base"]), log.pin(LAB, "other")
     log.witness()
-    log.add(LAB, withdraw(base))
+    (index,) = log.add(LAB, withdraw(base))
     log.pin(LAB, "late")
     assert log.check("base", policy="witnessed") == (1, ["withdrawn"])
-    assert log.check("tuned", policy="witnessed", strict=True) == (1, ["source-withdrawn"])
-    assert log.check("tuned", policy="witnessed") == (0, [])
+    assert log.check("tuned", policy="witnessed") == (1, ["source-withdrawn"])
+    assert log.check("tuned", policy="witnessed", accept=index) == (0, [])
     assert [warning["code"] for warning in log.verdict["warnings"]] == ["source-withdrawn"]
     assert log.check("other", policy="witnessed", strict=True) == (0, [])
     assert log.check("late", policy="witnessed") == (1, ["not-pinned"])
@@ -185,7 +183,7 @@ def test_a_checkpoint_from_the_future_has_no_known_age(log, monkeypatch, ahead, 
     log.pin(LAB, "model")
     monkeypatch.setattr(checkpoint_age, "time", SimpleNamespace(time=lambda: log.signed_at - ahead))
     assert log.check("model", max_age=DAY) == (2 if expected else 0, expected)
-    assert log.check("model", strict=True) == (1 if expected else 0, expected)
+    assert log.check("model") == (2 if expected else 0, expected)
 
 
 def test_any_policy_of_the_contexts_log_searches_that_log(log, monkeypatch):

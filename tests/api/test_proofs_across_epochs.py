@@ -76,7 +76,7 @@ def test_growth_keeps_the_single_operators_label_and_names_whom_the_transition_r
     assert f"a transition that {NAMES[0]} alone signed" in verify(new, first)[2]
     for model, kind in ((old, "single-operator"), (new, "consortium")):
         for policy in (first, updated):
-            outcome = run_cli("verify", model, "--publisher", LAB, "--policy", policy, "--json")
+            outcome = run_cli("verify", model, "--publisher", LAB, "--policy", policy, "--offline", "--json")
             assert (outcome.returncode, outcome.json["independence"]["kind"]) == (0, kind)
     assert verify(old, log.policy())[:2] == (2, ["unknown-validators"])
 

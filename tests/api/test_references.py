@@ -1,5 +1,6 @@
-"""Under an allowlist, what a model's files make a loader fetch must be allowed too."""
+"""What a model's files make a loader fetch must be allowed too."""
 
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -7,7 +8,7 @@ import pytest
 from glasslog_api.verify.rules.references import DEPTH_MAX
 from support.approved_models import ApprovedModels, codes, weights
 from support.audit_ledger import LAB
-from support.hub_pins import PINNED, YEARS, HubPins, name_base, name_code
+from support.hub_pins import PINNED, HubPins, name_base, name_code
 from support.hub_server import serve_hub
 from support.monitored_log import withdraw
 
@@ -45,11 +46,17 @@ def test_a_reference_refuses_the_model_until_it_is_pinned_or_excused(scene, refe
     assert Path(allowed["references"][0]["path"]).name == other
 
 
-def test_without_an_allowlist_a_reference_is_a_note(scene):
-    scene.approve("model", name_base("org/other"))
-    verdict = scene.log.ask("hf://org/model", pinned_by=LAB, policy="policy", log="site", max_age=YEARS)
-    assert (verdict["status"], verdict["references"]) == (0, ())
-    assert sum("org/other" in note for note in verdict["notes"]) == 1
+@pytest.mark.parametrize("refer", [name_base, name_code])
+def test_options_refuse_a_reference_as_an_allowlist_does(scene, refer):
+    other = scene.push("other")
+    scene.approve("model", refer("org/other"))
+    ask = partial(scene.log.ask, "hf://org/model", pinned_by=LAB, policy="policy", log="site")
+    refused = ask()
+    assert (refused["status"], codes(refused)) == (1, ["outside-reference"])
+    assert refused["next"].endswith("add `accept='outside-reference'`")
+    assert list_references(ask(accept="outside-reference")) == [("hf://org/other", None, False)]
+    scene.pin("other", other)
+    assert list_references(ask()) == [("hf://org/other", None, True)]
 
 
 def test_a_reference_is_verified_as_the_loader_would_get_it(scene):

@@ -6,7 +6,6 @@ These are the cases that a user would describe. tests/verdict compares all reade
 import json
 import shutil
 from dataclasses import replace
-from datetime import datetime
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -67,7 +66,6 @@ class Scene(MonitoredLog):
 @pytest.fixture
 def scene(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(verifying, "STALE_SECONDS", 10**10)  # the log's clock is fixed
     return Scene()
 
 
@@ -103,13 +101,13 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
     assert (parent.publisher, parent.name, parent.license, parent.cited) == (OTHER_LAB, "tuned", "MIT", True)
 
     (index,) = scene.add(LAB, withdraw(base_release, description="Backdoored."))
-    verified = scene.verify("small", THIRD_LAB)
+    assert codes(scene.refuse("small", THIRD_LAB).reasons) == ["source-withdrawn"]
+    verified = scene.verify("small", THIRD_LAB, accept=index)
     (objection,) = verified.objections
-    assert (objection["code"], objection["level"], objection["indices"]) == ("source-withdrawn", "warning", [index])
-    assert codes(verified.warnings) == codes(scene.refuse("small", THIRD_LAB, strict=True).reasons)
+    assert (objection["code"], objection["level"], objection["indices"]) == ("source-withdrawn", "refusal", [index])
     assert "Backdoored." in verified.warnings[0].fact
 
-    text = scene.run("verify", "small", "--publisher", THIRD_LAB)
+    text = scene.run("verify", "small", "--publisher", THIRD_LAB, "--accept", index)
     assert (text.returncode, text.stdout.splitlines()[1].split()[0]) == (0, "WARNING")
     assert "withdrawals  none in " not in text.stdout
     assert f"tuned@1 by {OTHER_LAB} (MIT)" in text.stdout
@@ -135,7 +133,7 @@ def test_a_replaced_or_uncited_base_is_only_a_note(scene, reason, by_id, code):
     assert ([each["code"] for each in verified.objections], len(verified.notes)) == ([code], 1)
 
 
-def test_a_corrected_base_that_is_later_withdrawn_for_cause_still_warns(scene):
+def test_a_corrected_base_that_is_later_withdrawn_for_cause_still_refuses(scene):
     base, mistaken = release(scene, LAB, "base")
     release(scene, OTHER_LAB, "tuned", base=cite(base))
     scene.add(LAB, withdraw(mistaken, "error"))
@@ -143,7 +141,7 @@ def test_a_corrected_base_that_is_later_withdrawn_for_cause_still_warns(scene):
     Path("base/README.md").write_text("A corrected card.")
     _, corrected = scene.release(LAB, "base", "base@1", fingerprint=False)
     scene.add(LAB, withdraw(corrected))
-    assert codes(scene.verify("tuned", OTHER_LAB).warnings) == ["source-withdrawn"]
+    assert codes(scene.refuse("tuned", OTHER_LAB).reasons) == ["source-withdrawn"]
 
 
 def test_releasing_withdrawn_files_again_leaves_a_note(scene):
@@ -195,7 +193,7 @@ def test_a_model_without_a_content_root_is_identified_by_its_weights_files(scene
     scene.add(LAB, withdraw(model))
     assert codes(scene.refuse("candidate").reasons) == ["withdrawn"]
     assert scene.verify("other").objections == ()
-    assert codes(scene.verify("child", OTHER_LAB).warnings) == ["source-withdrawn"]
+    assert codes(scene.refuse("child", OTHER_LAB).reasons) == ["source-withdrawn"]
     assert [each["refused"] for each in scene.run("model", "assess", "final", "--json").json["release_status"]] == [
         True
     ] * 2
@@ -215,14 +213,14 @@ def test_the_later_of_two_releases_of_one_version_is_refused_until_the_first_is_
     assert scene.verify("second").objections == ()
 
 
-def test_a_suspension_warns_and_a_sponsors_mark_refuses_later_releases_by_name_and_id(scene):
+def test_a_suspension_refuses_and_a_sponsors_mark_refuses_later_releases_by_name_and_id(scene):
     acme = scene.admit("acme")
     release(scene, acme, "honest")
     stolen_at = len(scene.world.leaves)
     scene.add(LAB, acme.key_set(serial=2**63 - 1))  # no later key set can disown the thief's key
     release(scene, acme, "stolen")
     scene.add(LAB, acme.admission(status="suspended"))
-    assert codes(scene.verify("stolen", acme.name).warnings) == ["suspended"]
+    assert codes(scene.refuse("stolen", acme.name).reasons) == ["suspended"]
 
     quota = Quota(entries_per_day=0, bytes_per_day=0)
     scene.add(
@@ -234,15 +232,16 @@ def test_a_suspension_warns_and_a_sponsors_mark_refuses_later_releases_by_name_a
         assert scene.verify("honest", identity).objections == ()
 
 
-def test_an_old_copy_warns_and_is_undetermined_beyond_the_maximum_age(scene, monkeypatch):
+@pytest.mark.usefixtures("real_age_limits")
+def test_an_old_copy_gives_no_verdict_beyond_the_maximum_age(scene, monkeypatch):
     _, released = release(scene, LAB, "model")
-    signed = datetime.fromisoformat(scene.verify("model").as_of).timestamp()
-    monkeypatch.setattr(verifying, "STALE_SECONDS", DAY)
+    signed = scene.world.state.time / 1_000
     monkeypatch.setattr(verifying, "time", SimpleNamespace(time=lambda: signed + 2 * DAY))
-    assert codes(scene.verify("model").warnings) == ["stale-checkpoint"]
     assert scene.verify("model", max_age=3 * DAY, strict=True).warnings == ()
-    error = scene.refuse("model", max_age=DAY)
-    assert (error.status, codes(error.reasons)) == (2, ["stale-checkpoint"])
+    for limit in (None, DAY):
+        error = scene.refuse("model", max_age=limit)
+        assert (error.status, codes(error.reasons)) == (2, ["stale-checkpoint"])
+    assert scene.refuse(weights("later")).status == 2, "an old copy may lack a release"
     for invalid in (0, float("nan")):
         assert codes(scene.refuse("model", max_age=invalid).reasons) == ["VERIFY-06"]
     scene.add(LAB, withdraw(released))
@@ -260,8 +259,7 @@ def test_any_of_several_publishers_is_accepted(scene):
     assert codes(scene.refuse("model", [OTHER_LAB, LAB]).reasons) == ["withdrawn"]
 
     scene.release(OTHER_LAB, "model", "copy@1", fingerprint=False)
-    assert codes(scene.verify("model", [OTHER_LAB, LAB]).warnings) == ["other-publisher-withdrew"]
-    assert codes(scene.refuse("model", [OTHER_LAB, LAB], strict=True).reasons) == ["other-publisher-withdrew"]
+    assert codes(scene.refuse("model", [OTHER_LAB, LAB]).reasons) == ["other-publisher-withdrew"]
     assert scene.verify("model", OTHER_LAB).warnings == ()
 
 

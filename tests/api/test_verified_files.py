@@ -127,7 +127,7 @@ def test_a_pointer_that_leaves_the_release_is_named_and_labels_are_not_pointers(
     fields = {"auto_map": {"AutoModel": "org/code--modeling.Model"}, "id2label": {"0": ".gitignore"}}
     adapter = json.dumps({"base_model_name_or_path": "org/base"})
     release(scene, {**PLAIN, "config.json": json.dumps(fields), "lora/adapter_config.json": adapter})
-    notes = " ".join(scene.verify("model").notes)
+    notes = " ".join(reason.fact for reason in scene.verify("model", accept="outside-reference").warnings)
     assert ("org/code" in notes, "org/base" in notes, ".gitignore" in notes) == (True, True, False)
 
 
@@ -327,11 +327,10 @@ def test_a_single_file_is_refused_under_anothers_name_and_if_it_is_not_a_model(s
         assert {code for code, _ in refusal(scene, f"one/{name}", name="model")[1]} == {"file-missing"}
 
 
-def test_a_policy_beside_a_single_file_is_a_warning(scene):
+def test_a_policy_beside_a_single_file_gives_no_verdict(scene):
     Path("w.safetensors").write_bytes(WEIGHTS)
     scene.release(LAB, "w.safetensors", "w@1", fingerprint=False)
-    assert [warning.code for warning in scene.verify("w.safetensors").warnings] == ["policy-beside-model"]
-    assert refusal(scene, "w.safetensors", strict=True) == (1, [("policy-beside-model", None)])
+    assert refusal(scene, "w.safetensors") == (2, [("policy-beside-model", None)])
 
 
 # --- true causes ---

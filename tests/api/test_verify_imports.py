@@ -15,9 +15,9 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import statement_id
+from support.approved_models import ApprovedModels
 from support.audit_ledger import LAB
 from support.published_models import save_model
-from support.publisher_log import PublisherLog
 from support.waiting import PATIENCE
 
 ALLOWED = tomllib.loads(Path(__file__).with_name("verify_imports.toml").read_text())
@@ -25,13 +25,13 @@ PROGRAM = """
 import json, sys
 before = set(sys.modules)
 import glasslog
-glasslog.verify("model", publisher=sys.argv[1], policy="policy", log=sys.argv[2] or None)
+glasslog.verify("model", publisher=sys.argv[1], policy="policy", log=sys.argv[2] or None, offline=not sys.argv[2])
 print(json.dumps([name for name in sys.modules if name not in before]))
 """
 COMMAND = """
 import json, sys
 from glasslog_cli.__main__ import run
-log = ["--log", sys.argv[2]] if sys.argv[2] else []
+log = ["--log", sys.argv[2]] if sys.argv[2] else ["--offline"]
 status = run(["verify", "model", "--publisher", sys.argv[1], "--policy", "policy", *log])
 print(json.dumps(list(sys.modules)))
 sys.exit(status)
@@ -42,11 +42,12 @@ sys.exit(status)
 def published(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
-    log, model = PublisherLog(), save_model(Path("model"), "model")
+    log, model = ApprovedModels(), save_model(Path("model"), "model")
     planned = glasslog.publish(model, name="model@1", license="MIT", run=False, fingerprint=False, dry_run=True)
     statements = [from_json(json.dumps(attestation.statement)) for attestation in planned.attestations]
     indices = log.add(LAB, *statements)
     log.write(Path())
+    log.set_process_clock(monkeypatch)
     bundles = merge_bundles(make_dated_bundle(log.world.reader(), index) for index in indices)
     (model / "glasslog.proof").write_bytes(ModelProof(statement_id(statements[-1]), bundles).encode())
 

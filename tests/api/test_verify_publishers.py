@@ -57,7 +57,9 @@ class Scene:
 
     def verify(self, publisher=ACME, *, online=False, **options):
         log = self.site if online else None
-        return glasslog.verify(self.model, publisher=publisher, policy=self.policy, log=log, **options)
+        return glasslog.verify(
+            self.model, publisher=publisher, policy=self.policy, log=log, offline=not online, **options
+        )
 
     def refusal(self, publisher=ACME, *, online=False, **options):
         log = self.site if online else None
@@ -147,11 +149,12 @@ def test_an_earlier_entry_in_a_proof_file_does_not_hide_a_later_one(scene, chang
         assert set(scene.refusal()) == set(scene.refusal(online=True)) == {"not-credited"}
 
 
-def test_a_release_survives_a_later_revocation_and_suspension(scene):
+def test_a_release_survives_a_later_revocation_and_an_accepted_suspension(scene):
     released = scene.release()
     later = scene.log.add(LAB, scene.acme.key_set(keys=[1]), scene.acme.admission(status="suspended"))
     scene.write([*scene.proved, *released, *later])
-    assert scene.verify().release == scene.verify(online=True).release
+    assert scene.refusal() == scene.refusal(online=True) == ["suspended"]
+    assert scene.verify(accept=later[-1]).release == scene.verify(online=True, accept=later[-1]).release
 
 
 def test_a_gap_in_the_sequence_is_seen_only_with_the_log(scene):

@@ -11,8 +11,6 @@ from collections import Counter
 import pytest
 
 import glasslog
-from glasslog_api.verify.rules import checkpoint_age
-from glasslog_api.verify.rules.checkpoint_age import STALE_SECONDS
 from glasslog_host.node_address import split_address
 from glasslog_node.config import load_config
 from support.fingerprint_models import make_model, save
@@ -79,16 +77,17 @@ def test_the_python_api_needs_no_options_either(log, as_operator):
     assert glasslog.audit().status == 0
 
 
+@pytest.mark.usefixtures("real_age_limits")
 def test_only_the_operators_own_store_is_current_while_idle(log, as_operator, monkeypatch):
     model = save_model(log.top / "idle", "idle")
     glasslog.publish(model, name="idle@1", license="MIT")
     copy = shutil.copytree(log.folder, log.top / "copy-of-the-folder")
-    monkeypatch.setattr(checkpoint_age, "STALE_SECONDS", STALE_SECONDS)  # conftest.py lifts this limit
     next_week = time.time() + 7 * 86_400
     monkeypatch.setattr(time, "time", lambda: next_week)
     assert glasslog.verify(model, publisher=OPERATOR, max_age=60, strict=True).warnings == ()
-    of_copy = glasslog.verify(model, publisher=OPERATOR, log=copy / "data")
-    assert [warning.code for warning in of_copy.warnings] == ["stale-checkpoint"]
+    with pytest.raises(glasslog.VerificationError) as raised:
+        glasslog.verify(model, publisher=OPERATOR, log=copy / "data")
+    assert [reason.code for reason in raised.value.reasons] == ["stale-checkpoint"]
 
 
 def test_a_match_releases_the_store_before_its_finding_is_checked(log):

@@ -10,7 +10,8 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from glasslog.allowlist import Rule, describe_schema, matches, matches_address, parse_allowlist
+from glasslog.allowlist import describe_schema, parse_allowlist
+from glasslog.allowlist_rule import Rule, matches, matches_address
 from glasslog.predicates.licences import is_allowed
 from glasslog_api.verify.allowlist_file import read_allowlist
 from glasslog_host.errors import OperatingError

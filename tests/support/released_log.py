@@ -76,7 +76,12 @@ def read_proof(model):
 
 
 def verify(model, policy, *options):
-    """Return the exit status of `glasslog verify`, the codes of its reasons, and its notes as one text."""
+    """Return the exit status of `glasslog verify`, the codes of its reasons, and its notes as one text.
+
+    Unless the options name a log, the verdict is offline.
+    """
+    if "--log" not in options:
+        options = (*options, "--offline")
     outcome = run_cli("verify", model, "--publisher", LAB, "--policy", policy, "--json", *options)
     value = outcome.json
     return outcome.returncode, [reason["code"] for reason in value.get("reasons", [])], " ".join(value.get("notes", []))

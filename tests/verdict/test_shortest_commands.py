@@ -16,7 +16,6 @@ import pytest
 import glasslog
 from explorer.indexed_logs import export
 from explorer.javascript import ask
-from glasslog.claims.verdict import copy_age
 from glasslog.trust.policy import write_addresses
 from support.command_line import run_cli
 from support.web_server import serve_folder
@@ -98,12 +97,6 @@ class Scene:
         }
 
 
-@pytest.fixture(autouse=True)
-def real_age_limits(monkeypatch):
-    monkeypatch.setattr(copy_age, "DEFAULT_MAX_AGE", DAY)
-    monkeypatch.setattr(copy_age, "AHEAD_SECONDS_MAX", 300)
-
-
 def list_broken_promises(scene):
     life = scene.life
     for released in life.releases:
@@ -130,6 +123,7 @@ def list_explorers_broken_promises(scene, answers):
             yield f"seed {scene.life.seed}, the explorer, {released.download.name}: {answer}"
 
 
+@pytest.mark.usefixtures("real_age_limits")
 @pytest.mark.parametrize(
     "seeds",
     [

@@ -8,13 +8,14 @@ from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.allowlist import ALLOWLIST_BYTES_MAX, Allowlist, Rule, parse_allowlist
+from glasslog.allowlist import ALLOWLIST_BYTES_MAX, Allowlist, parse_allowlist
+from glasslog.allowlist_rule import Rule
 from glasslog.claims.verdict import copy_age
 from glasslog.errors import ProtocolError
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.request import Options, Request, find_copies, require_policy
-from glasslog_api.verify.result import AllowlistUsed
+from glasslog_api.verify.result import AllowlistUsed, Reason
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.rule_conditions import RuleConditions
 from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, is_same_node
@@ -24,6 +25,18 @@ from glasslog_host.text_files import TextError, parse_table
 from glasslog_reader.trusted_examiners import read_trust
 
 _SOURCE = "the allowlist"
+# Advice that names an option, with the key that a rule needs instead.
+_KEYS_FOR_OPTIONS = {
+    "add --partial": "set partial = true in the rule",
+    "add --allow-self-reported": "set allow_self_reported = true in the rule",
+    "with --partial": "with partial = true in the rule",
+    "with --weights-only": "with weights_only = true in the rule",
+    "leave out --weights-only": "remove weights_only from the rule",
+    "--follow-links": "follow_links = true in the allowlist",
+    "--log ADDRESS": 'log = "ADDRESS" in the allowlist',
+    "add --offline": "set offline = true in the allowlist",
+    "add --max-age": "set the allowlist's max_age to",
+}
 
 
 def apply_allowlist(path: Path, given: Options, options: Requirements) -> Request:
@@ -142,3 +155,12 @@ def _apply_rule(rule: Rule, options: Requirements, publishers: tuple[str, ...]) 
         may_accept=not options.is_strict,
         conditions=RuleConditions(rule, options.publishers, options.pinners, options.rule.licenses),
     )
+
+
+def advise_keys(reason: Reason) -> Reason:
+    """Return a reason whose advice names the allowlist's keys, because the options would be refused as loosening it."""
+    step, option, _ = reason.next_step.partition("add --allow-missing")
+    step += "list them in allow_missing in the rule" if option else ""
+    for advice, key in _KEYS_FOR_OPTIONS.items():
+        step = step.replace(advice, key)
+    return replace(reason, next_step=step)

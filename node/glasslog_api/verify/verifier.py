@@ -27,13 +27,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.index.logged_pins import LoggedPin
-from glasslog.claims.verdict.objections import Code, Objection
+from glasslog.claims.verdict.objections import Objection
 from glasslog_api.arguments import OnProgress, StrPath, list_values, translate_errors
-from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import (
     ISOLATED_ENDPOINT,
@@ -47,7 +46,6 @@ from glasslog_api.verify.request import (
 )
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, as_verdict, replace_reasons
 from glasslog_api.verify.rules.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
-from glasslog_api.verify.rules.rule_conditions import advise_keys
 from glasslog_api.verify.rules.selection import Accepted, Candidate, Outcome, select_rule
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_api.verify.search.proof_file import VerifiedProof, locate_proof
@@ -58,12 +56,11 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.rules.cited_bases import CitedBase, CitedFiles
+    from glasslog_api.verify.rules.cited_bases import CitedBase
     from glasslog_api.verify.rules.references import CheckedReference, Outcomes
     from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot
     from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
     from glasslog_api.verify.search.log_copies import CopyChooser
-    from glasslog_artifacts.weights.loader_references import LoaderReference
 
 type _Result = VerifiedFiles | VerificationError
 _ADD_OFFLINE = "add --offline to rely on the proof file, which shows no later withdrawal"
@@ -167,6 +164,8 @@ class Verifier:
         if is_unreachable and self._could_verify_offline(model, request):
             reasons[0] = replace(reasons[0], next_step=f"{reasons[0].next_step}; or {_ADD_OFFLINE}")
         if request.allowlist is not None:
+            from glasslog_api.verify.allowlist_file import advise_keys
+
             # A next step has to name the keys of a rule instead of the command's options.
             reasons = [advise_keys(reason) for reason in reasons]
 
@@ -335,17 +334,21 @@ class Verifier:
             return verified
         if any(parent.verdict.path == verified.verdict.path for parent in task.parents):
             return verified  # The references form a cycle, and this model's are already being verified.
+
+        # Imported late, so that only the verdict on a model with references rests on them.
+        from glasslog_api.verify.rules.references import add_references, fail_for_references, list_objections
+
         checked = self._check_references(verified, bases, task)
         task.has_disallowed_reference = any(reference.is_disallowed for reference in checked)
 
         # A rule may excuse a reference that failed, so the rules are applied again with those objections.
-        reference_objections = [reference.objection for reference in checked if reference.objection is not None]
+        reference_objections = list_objections(checked)
         if reference_objections:
             with _judge(files, proof, request, reference_objections) as outcome:
                 if isinstance(outcome, VerificationError):
-                    return _fail_for_references(outcome, checked)
+                    return fail_for_references(outcome, checked)
                 verified = _describe_verified(outcome, files, snapshot, request, notes)
-        return _add_references(verified, checked)
+        return add_references(verified, checked)
 
     def _choose_proof(self, location: Location, task: _Task) -> StrPath | None:
         """Return the proof file to use, or None for the one in the model's usual place."""
@@ -370,7 +373,7 @@ class Verifier:
         self, verified: VerifiedFiles, bases: Sequence[CitedBase], task: _Task
     ) -> list[CheckedReference]:
         """Verify each reference of a model, as a task of its own."""
-        # Imported late, so that only the verdict on a model with references rests on it.
+        from glasslog_api.verify.rules.cited_bases import fetch_base, find_cited_files
         from glasslog_api.verify.rules.references import Failure, check_references
 
         def verify_reference(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
@@ -382,36 +385,14 @@ class Verifier:
             is_disallowed = subtask.is_disallowed and result.status == REFUSED
             return Failure(result, is_disallowed)
 
+        def open_base(target: str) -> ModelFiles:
+            location = fetch_base(target, task.request, may_download=not self._is_cache_only)
+            return self._list_files(location, task.request)
+
         references = verified.candidate.match.references
         depth = len(task.parents)
-        find_cited = partial(self._find_cited, bases, task.request)
+        find_cited = partial(find_cited_files, bases, open_base)
         return check_references(references, verify_reference, find_cited, depth, task.outcomes)
-
-    def _find_cited(
-        self, bases: Sequence[CitedBase], request: Request, reference: LoaderReference, target: str | None
-    ) -> CitedFiles | None:
-        """Return the files that a loader would take as an adapter's base, if they are those of a cited base."""
-        from glasslog_api.verify.rules.cited_bases import BASE_FIELD, CitedFiles, compare_with_cited
-
-        if not bases or reference.field != BASE_FIELD:
-            return None
-        if target is None:
-            return CitedFiles(None)  # such as a path on the author's machine, so the user has to supply the base
-        try:
-            with translate_errors():
-                return compare_with_cited(self._list_files(self._fetch_base(target, request), request), bases)
-        except OperatingError:
-            return None  # The ordinary verdict on the reference reports the cause.
-
-    def _fetch_base(self, target: str, request: Request) -> Location:
-        """Return the files that a loader takes from a path, or from the branch of a repository as it is now."""
-        if find_hub_repository(target) is None:
-            return resolve(target)
-        from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
-
-        alternatives = [replace(demands, scope=Scope(is_partial=True)) for demands in request.alternatives]
-        unpinned = replace(request, log=None, alternatives=alternatives)
-        return SnapshotFinder(target, unpinned, is_locked=False, may_download=not self._is_cache_only).find().location
 
 
 # --- step 1: the request ---
@@ -567,29 +548,3 @@ def _describe_verified(
     verdict = describe_accepted(accepted, location.path or location.text, policy, notes)
     names = [*files.entries, *candidate.match.beside]
     return VerifiedFiles(verdict, candidate, location, names, snapshot)
-
-
-def _add_references(verified: VerifiedFiles, checked: Sequence[CheckedReference]) -> VerifiedFiles:
-    """Return a verdict that also lists the model's references, and has the files of those that were verified."""
-    descriptions: list[dict[str, Any]] = []
-    referenced: list[VerifiedFiles] = []
-    notes = list(verified.verdict.notes)
-    for reference in checked:
-        descriptions += reference.describe()
-        if reference.verified is not None:
-            referenced.append(reference.verified)
-        if reference.cited is not None and reference.cited.path is None:
-            notes.append(f"{reference.reference.sentence}. It is not on this machine: verify the base that you load.")
-    verdict = replace(verified.verdict, references=tuple(descriptions), notes=tuple(notes))
-    return replace(verified, verdict=verdict, referenced=referenced)
-
-
-def _fail_for_references(failure: VerificationError, checked: Sequence[CheckedReference]) -> VerificationError:
-    """Return the failure of a model whose references no rule excuses."""
-    is_any_refused = any(reference.status == REFUSED for reference in checked)
-    has_other_cause = any(reason.code != Code.OUTSIDE_REFERENCE for reason in failure.reasons)
-    if is_any_refused or has_other_cause:
-        status = failure.status
-    else:
-        status = UNDETERMINED  # If a reference merely has no verdict, the model has none either (VD6).
-    return replace_reasons(failure, status, failure.reasons)

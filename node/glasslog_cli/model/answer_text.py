@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 
 from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog_cli.output import format_row
-
-_DAY_SECONDS = 86_400
 
 
 def describe_answer(answer: ModelAnswer, cautions: Sequence[str] = ()) -> list[str]:
@@ -24,12 +21,3 @@ def describe_answer(answer: ModelAnswer, cautions: Sequence[str] = ()) -> list[s
         lines.append(format_row(label, first, width))
         lines += [format_row("", text, width) for text in others]
     return lines
-
-
-def advise_on_age(age: float) -> str:
-    """Return the next step for a copy of the log whose age, in seconds, is beyond the limit or negative."""
-    if age < 0:
-        return "check this machine's clock; if it is right, tell the log's operator that the log is dated ahead"
-    # A day is added, so that the limit still holds when the reader types it.
-    limit = (math.ceil(age / _DAY_SECONDS) + 1) * _DAY_SECONDS
-    return f"use a current node or mirror; for an answer as of that time, add --max-age {limit}"

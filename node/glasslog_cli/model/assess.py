@@ -19,8 +19,9 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
+from glasslog_api.verify.rules.checkpoint_age import advise_on_age
 from glasslog_cli.audit.command import describe_answers, describe_judgement, show_audit_progress
-from glasslog_cli.model.answer_text import advise_on_age, describe_answer
+from glasslog_cli.model.answer_text import describe_answer
 from glasslog_cli.model.assessment_summary import describe_headline, describe_result, describe_rival_claims
 from glasslog_cli.model.lineage_text import describe_lineage, describe_unweighed
 from glasslog_cli.options import Indexed, JsonFlag, LogOption, MaxAge, PolicyOption, Publisher, Trust, location_argument

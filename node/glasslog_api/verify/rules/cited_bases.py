@@ -6,8 +6,8 @@ remains to be shown is that a loader would get those weights, and no code that n
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.claims.index.attestation_index import Claims
@@ -16,14 +16,19 @@ from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.lineage.lineage_parts import Link, list_links, passes_on_weights
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model, read_pin
+from glasslog_api.arguments import translate_errors
+from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.files.model_files import ModelFiles, list_attested
+from glasslog_api.verify.request import Request
 from glasslog_api.verify.search.evidence import Attested
 from glasslog_artifacts.files.file_roles import is_document
-from glasslog_artifacts.files.locations import find_snapshot_pin
+from glasslog_artifacts.files.locations import Location, find_snapshot_pin, resolve
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository
 from glasslog_artifacts.weights.loader_pointers import check_pointers
 from glasslog_artifacts.weights.loader_references import LoaderReference
+from glasslog_host.errors import OperatingError
 
-BASE_FIELD = "base_model_name_or_path"
+_BASE_FIELD = "base_model_name_or_path"
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +82,33 @@ def _describe(link: Link) -> CitedBase:
     return CitedBase(link.source.digest, commit, files)
 
 
-def compare_with_cited(files: ModelFiles, bases: Sequence[CitedBase]) -> CitedFiles | None:
+def find_cited_files(
+    bases: Sequence[CitedBase], open_base: Callable[[str], ModelFiles], reference: LoaderReference, target: str | None
+) -> CitedFiles | None:
+    """Return the files that a loader would take as an adapter's base, if they are those of a cited base."""
+    if not bases or reference.field != _BASE_FIELD:
+        return None
+    if target is None:
+        return CitedFiles(None)  # such as a path on the author's machine, so the user has to supply the base
+    try:
+        with translate_errors():
+            return _compare(open_base(target), bases)
+    except OperatingError:
+        return None  # The ordinary verdict on the reference reports the cause.
+
+
+def fetch_base(target: str, request: Request, *, may_download: bool) -> Location:
+    """Return the files that a loader takes from a path, or from the branch of a repository as it is now."""
+    if find_hub_repository(target) is None:
+        return resolve(target)
+    from glasslog_api.verify.search.hub_snapshot import SnapshotFinder  # a path needs no code for the Hub
+
+    alternatives = [replace(demands, scope=Scope(is_partial=True)) for demands in request.alternatives]
+    unpinned = replace(request, log=None, alternatives=alternatives)
+    return SnapshotFinder(target, unpinned, is_locked=False, may_download=may_download).find().location
+
+
+def _compare(files: ModelFiles, bases: Sequence[CitedBase]) -> CitedFiles | None:
     """Return the files as one of these bases; None if they are not. Raises OperatingError if they cannot be read."""
     files.check_links()
     keys = files.identify()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 
-from glasslog.allowlist import Rule, matches, matches_address
+from glasslog.allowlist_rule import Rule, matches, matches_address
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.verdict.ancestor_licences import Ancestor, list_ancestors
 from glasslog.predicates.licences import is_allowed

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog.claims.verdict import objections
-from glasslog.claims.verdict.objections import Objection
-from glasslog_api.verify.result import REFUSED, VerificationError, name_attested
+from glasslog.claims.verdict.objections import Code, Objection
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, name_attested, replace_reasons
 from glasslog_api.verify.rules.requirements import OR_ACCEPT
 from glasslog_artifacts.hub.hub_addresses import find_hub_repository
 from glasslog_artifacts.weights.loader_references import LoaderReference
@@ -151,3 +151,29 @@ def reject_reference(
 def _reject(reference: LoaderReference, target: str, cause: str, cure: str, status: int = REFUSED) -> CheckedReference:
     objection = objections.outside_reference(f"{reference.sentence}; {cause}", cure)
     return CheckedReference(reference, target, objection=objection, status=status, is_disallowed=status == REFUSED)
+
+
+def add_references(verified: VerifiedFiles, checked: Sequence[CheckedReference]) -> VerifiedFiles:
+    """Return a verdict that also lists the model's references, and has the files of those that were verified."""
+    descriptions: list[dict[str, Any]] = []
+    referenced: list[VerifiedFiles] = []
+    notes = list(verified.verdict.notes)
+    for reference in checked:
+        descriptions += reference.describe()
+        if reference.verified is not None:
+            referenced.append(reference.verified)
+        if reference.cited is not None and reference.cited.path is None:
+            notes.append(f"{reference.reference.sentence}. It is not on this machine: verify the base that you load.")
+    verdict = replace(verified.verdict, references=tuple(descriptions), notes=tuple(notes))
+    return replace(verified, verdict=verdict, referenced=referenced)
+
+
+def fail_for_references(failure: VerificationError, checked: Sequence[CheckedReference]) -> VerificationError:
+    """Return the failure of a model whose references no rule excuses."""
+    is_any_refused = any(reference.status == REFUSED for reference in checked)
+    has_other_cause = any(reason.code != Code.OUTSIDE_REFERENCE for reason in failure.reasons)
+    if is_any_refused or has_other_cause:
+        status = failure.status
+    else:
+        status = UNDETERMINED  # If a reference merely has no verdict, the model has none either (VD6).
+    return replace_reasons(failure, status, failure.reasons)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from glasslog.allowlist import ACCEPTABLE_CODES, Rule
+from glasslog.allowlist_rule import ACCEPTABLE_CODES, Rule
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from glasslog.allowlist import Rule
+from glasslog.allowlist_rule import Rule
 from glasslog.claims.index.file_listing import Listing
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog_api.verify.result import Reason
@@ -15,18 +15,6 @@ from glasslog_host.text_files import quote
 
 TOO_FEW_PINS = "too-few-pins"
 _OTHER_MODEL = "do not load it; if it should be allowed, change the rule or add one"
-# Advice that names an option, with the key that a rule needs instead.
-_KEYS_FOR_OPTIONS = {
-    "add --partial": "set partial = true in the rule",
-    "add --allow-self-reported": "set allow_self_reported = true in the rule",
-    "with --partial": "with partial = true in the rule",
-    "with --weights-only": "with weights_only = true in the rule",
-    "leave out --weights-only": "remove weights_only from the rule",
-    "--follow-links": "follow_links = true in the allowlist",
-    "--log ADDRESS": 'log = "ADDRESS" in the allowlist',
-    "add --offline": "set offline = true in the allowlist",
-    "raise --max-age": "raise max_age in the allowlist",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,12 +65,3 @@ def _list_agreeing(attested: Attested, passing: Collection[Attested]) -> list[st
     listing = Listing.of(attested.contents)
     agreeing = (each for each in passing if not listing.contradicts(Listing.of(each.contents)))
     return sorted({each.author for each in agreeing})  # a publisher's name and its ID are one pinner
-
-
-def advise_keys(reason: Reason) -> Reason:
-    """Return a reason whose advice names the allowlist's keys, because the options would be refused as loosening it."""
-    step, option, _ = reason.next_step.partition("add --allow-missing")
-    step += "list them in allow_missing in the rule" if option else ""
-    for advice, key in _KEYS_FOR_OPTIONS.items():
-        step = step.replace(advice, key)
-    return replace(reason, next_step=step)

@@ -18,7 +18,7 @@ from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Rea
 from glasslog_api.verify.rules.checkpoint_age import find_age_problem
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
-from glasslog_api.verify.start.facts import summarize, summarize_pin
+from glasslog_api.verify.start.facts import describe_attested
 from glasslog_host.errors import OperatingError
 
 type Find = Callable[[Wanted, Requirements], Evidence]
@@ -133,14 +133,9 @@ def _check_age(evidence: Evidence, demands: Requirements) -> Reason | None:
 
 
 def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> VerificationError:
-    evidence, attested = closest.evidence, closest.attested
-    return VerificationError(
-        status,
-        reasons,
-        None if isinstance(attested, LoggedPin) else summarize(evidence, attested),
-        objections=[objection.to_value() for objection in closest.objections],
-        pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
-    )
+    release, pin = describe_attested(closest.evidence, closest.attested)
+    objections = [objection.to_value() for objection in closest.objections]
+    return VerificationError(status, reasons, release, objections=objections, pin=pin)
 
 
 def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list[Candidate]:

@@ -15,7 +15,7 @@ from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
 from glasslog_api.verify.result import Reason, VerifiedModel
 from glasslog_api.verify.rules.selection import Accepted, Candidate
 from glasslog_api.verify.search.evidence import Evidence
-from glasslog_api.verify.start.facts import list_weights_claims, summarize, summarize_pin
+from glasslog_api.verify.start.facts import describe_attested, list_weights_claims
 from glasslog_artifacts.files.locations import Location
 
 if TYPE_CHECKING:
@@ -54,10 +54,11 @@ def describe_accepted(
     claims, contested = (
         ((), False) if isinstance(attested, LoggedPin) else list_weights_claims(evidence.claims, attested)
     )
+    release, pin = describe_attested(evidence, attested)
     return VerifiedModel(
         path=path,
-        release=None if isinstance(attested, LoggedPin) else summarize(evidence, attested),
-        pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
+        release=release,
+        pin=pin,
         allowlist=allowlist,
         files=candidate.match.files,
         absent=candidate.match.absent,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.logged_pins import LoggedPin, list_pins_of_commit
+from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import (
@@ -17,20 +17,16 @@ from glasslog.claims.index.weights_attribution import (
     resolve,
 )
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.verdict.pin_checks import is_standing, list_confirming
-from glasslog.ledger.independence import UNDECLARED
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
-from glasslog.predicates.model import Model, read_card, read_pin
-from glasslog.predicates.pin import Pin
+from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.training import TrainingRun
-from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog.text.quoting import quote_name
 from glasslog.text.sentences import say
-from glasslog_api.verify.result import LoggedBase, Observation, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
-from glasslog_api.verify.search.evidence import Evidence
+from glasslog_api.verify.result import LoggedBase, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
+from glasslog_api.verify.search.evidence import Attested, Evidence
 
 if TYPE_CHECKING:
     from glasslog.claims.index.run_history import Stage
@@ -136,44 +132,22 @@ def _describe_coverage(stage: Stage) -> str | None:
     return f"{stated.describe()} {say('model.stage.chained')}" if stage.counts_discarded(stated) else stated.describe()
 
 
-def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:
-    """Return a pin, with the others that confirm it."""
-    claims, attestation, pin = evidence.claims, pinned.attestation, pinned.contents
-    return PinFacts(
-        pinner=pinned.author,
-        name=pin.name,
-        source=pin.source,
-        commit=pin.commit,
-        include=pin.include,
-        license=pin.card_license,
-        bases=tuple(base.uri or base.name or "unnamed" for base in pin.card_base_models),
-        content_root=None if pinned.root is None else pinned.root.hex(),
-        attestation=attestation.id.hex(),
-        log_index=attestation.index,
-        pinner_id=None if attestation.credit is None else attestation.credit.publisher.hex(),
-        confirmed_by=tuple(_observe(claims, each) for each in list_confirming(claims, attestation, evidence.accepted)),
-        description=pin.description,
-    )
+def describe_attested(evidence: Evidence, attested: Attested) -> tuple[ReleaseFacts | None, PinFacts | None]:
+    """Return the facts of a release or else of a pin."""
+    if not isinstance(attested, LoggedPin):
+        return summarize(evidence, attested), None
+    # Imported late, so that the verdict on a release does not rest on it.
+    from glasslog_api.verify.start.pin_facts import summarize_pin
+
+    return None, summarize_pin(evidence, attested)
 
 
 def _describe_pinned_bases(claims: Claims, references: list[Resource]) -> tuple[PinnedBaseFacts, ...]:
-    found: dict[str, PinnedBaseFacts] = {}
-    for reference in references:
-        name, cited = describe_reference(reference), read_pin(reference)
-        if cited is not None and (name not in found or found[name].license is None):
-            standing = (pin for pin in list_pins_of_commit(claims, cited.commit) if is_standing(claims, pin))
-            pins = {pin.author: _observe(claims, pin) for pin in standing}
-            found[name] = PinnedBaseFacts(reference=name, license=read_card(reference).licence, pins=(*pins.values(),))
-    return tuple(found.values())
+    if not any(map(read_pin, references)):
+        return ()
+    from glasslog_api.verify.start.pin_facts import describe_pinned_bases
 
-
-def _observe(claims: Claims, pin: Claim[Pin]) -> Observation:
-    members = epoch_at(claims.epoch_history, pin.index).members.members if claims.epoch_history else ()
-    declared = (member for member in members if member.jurisdiction != UNDECLARED)
-    jurisdiction = next((member.jurisdiction for member in declared if member.name == pin.author), None)
-    return Observation(
-        pinner=pin.author, jurisdiction=jurisdiction, license=pin.predicate.card_license, log_index=pin.index
-    )
+    return describe_pinned_bases(claims, references)
 
 
 def _find_base(claims: Claims, by: Claim[Predicate], base: Resource) -> LoggedBase | None:

@@ -14,11 +14,6 @@ from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.verdict.corroboration import corroborate
 from glasslog.claims.verdict.lineage_checks import WORK_TYPES, check_lineage
 from glasslog.claims.verdict.objections import Code, Level, Objection, name_work
-from glasslog.claims.verdict.pin_checks import (
-    check_observations,
-    check_pin_lineage,
-    check_released_sources,
-)
 from glasslog.claims.verdict.signer_checks import check_disowned, check_signer
 from glasslog.claims.verdict.version_check import check_version
 from glasslog.claims.verdict.withdrawal_checks import (
@@ -117,6 +112,9 @@ def release_status(
         found += check_version(claims, released, local)
 
     if isinstance(work.predicate, Pin):
+        # Imported late, so that the verdict on a release does not rest on it.
+        from glasslog.claims.verdict.pin_checks import check_observations, check_pin_lineage, check_released_sources
+
         pin = cast("Claim[Pin]", work)
         # 5. Does another pin of the same commit have other bytes (PN6)?
         found += check_observations(claims, pin, others, local)
