@@ -27,7 +27,8 @@ def suggest(scene: DemoResult, folder: Path, screen: Screen, *, is_running: bool
         screen.command(format_command("verify", _shorten(scene.bundle, folder), policy=policy))
         screen.command(format_command("model", "assess", model, log=log, policy=policy))
     else:
-        screen.command(format_command("verify", BASE.find_folder(here), publisher=BASE.author.domain, policy=policy))
+        base = BASE.find_folder(here)
+        screen.command(format_command("verify", base, publisher=BASE.author.domain, log=log, policy=policy))
         screen.command(format_command("model", "assess", COPY.find_folder(here), log=log, policy=policy))
     address = f"{log}/"
     if not is_running:
