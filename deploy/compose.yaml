@@ -42,6 +42,7 @@ services:
     <<: *service
     profiles: [public]
     init: true
+    tmpfs: [/tmp, /srv/glasslog/keys]  # hides the node's keys from the process that anybody can reach
     command: [node, serve-public, --node, /srv/glasslog/config.toml]
     depends_on: [node]
     healthcheck:

@@ -145,7 +145,10 @@ def new_vault(
     step = format_command("vault", "escrow", "split", "--help")
     print_result(
         {"vault": str(vault)},
-        [f"{vault}: an empty vault. Next: back up its key by splitting it among custodians: {step}"],
+        [
+            f"{vault}: an empty vault. Back up the whole folder regularly, but without vault.key.",
+            f"Next: split that key among custodians: {step}",
+        ],
         json=json,
     )
 
@@ -416,7 +419,7 @@ def erase(
     Vault.open(vault).erase(entry, at=_now())
     print_result(
         {"id": entry, "erased": True},
-        [f"{entry} erased. This does not affect openings already handed out, or escrowed shares of its key"],
+        [f"{entry} erased. This does not affect earlier backups, openings already handed out, or escrowed shares"],
         json=json,
     )
 
@@ -478,7 +481,7 @@ def escrow_combine(
     """Combine shares, and restore the key to the vault."""
     label, secret = join_secret([read_small(path, 1 << 20) for path in shares])
     if label == _VAULT_LABEL:
-        Vault.create(vault, secret)
+        Vault.restore(vault, secret)
     else:
         Vault.open(vault).restore_key(label, secret)
     print_result({"vault": str(vault), "restored": label}, [f"{vault}: the key of {label} is restored"], json=json)

@@ -146,7 +146,7 @@ def test_a_publisher_vetoes_and_is_told_when_disowning_cancels_that(pins, tmp_pa
     assert judge(pins, pins.url(), **rule)
 
     key = status["keys"][0]["key"]
-    output = machine.run("publisher", "keys", "--rotate", "--revoke", key, "--from", veto["log_index"]).stdout
+    output = machine.run("publisher", "keys", "--rotate", "--revoke", key, "--from", veto["log_index"], status=3).stdout
     assert judge(pins, pins.url(), **rule) == set()
     again = shlex.split(output[output.index("glasslog withdraw") :].replace("\\\n", " "))[1:]
     assert f"{pins.url()}@{commit}" in again

@@ -181,14 +181,15 @@ def test_disowning_a_key_lists_the_withdrawals_that_lapse_and_its_advice_restore
         (receipt,) = client.submit(logged, wait=True, as_is=True)
     (key,) = machine.run("publisher", "keys", "--json").json["keys"]
     disown = ("publisher", "keys", "--revoke", key["key"], "--from", receipt.index(7))
-    (lapsed,) = machine.run(*disown, "--rotate", "--json").json["lapsed_withdrawals"]
+    assert "PUBLISHER-05" in machine.run(*disown[:-1], 10**6, status=2).stderr
+    (lapsed,) = machine.run(*disown, "--rotate", "--json", status=3).json["lapsed_withdrawals"]
     assert (lapsed["index"], lapsed["reason"]) == (receipt.index(7), "safety")
     assert lapsed["works"] == [
         {"index": receipt.index(1), "type": "release", "title": "first@1"},
         {"index": receipt.index(3), "type": "release", "title": "alias@1"},  # the same weights under another name
     ]
 
-    advice = [line.partition("Next: glasslog ")[2] for line in machine.run(*disown).stdout.splitlines()]
+    advice = [line.partition("Next: glasslog ")[2] for line in machine.run(*disown, status=3).stdout.splitlines()]
     machine.run(*shlex.split(next(filter(None, advice))))
     assert not machine.run("withdraw", "first@1", "--reason", "safety", "--dry-run", "--json").json["is_new"]
     assert machine.run("publisher", "keys", "--rotate", "--json").json["lapsed_withdrawals"] == []

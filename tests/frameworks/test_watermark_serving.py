@@ -6,7 +6,6 @@ import importlib
 import json
 import random
 import sys
-import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -21,6 +20,7 @@ import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_values
 from glasslog.detection.watermark.token_pair_score_table import make_table
+from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
@@ -95,20 +95,16 @@ def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_f
         {"do_sample": False},
         {"num_return_sequences": 2},
         {"num_beams": 2},
-        {"watermark": False},
         {"prefix_allowed_tokens_fn": lambda batch, ids: list(range(50))},
         {"generation_config": transformers.GenerationConfig(do_sample=False), "do_sample": None},
     ],
-    ids=["greedy", "several answers", "beams", "switched off", "a format", "greedy by its settings"],
+    ids=["greedy", "several answers", "beams", "a format", "greedy by its settings"],
 )
 def test_no_watermark_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, options: dict[str, Any]) -> None:
     processor = WatermarkProcessor.read(key_file, tokenizer)
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        served = ask(model, tokenizer, processor, **options)
-    plain = ask(model, tokenizer, processor, **{**options, "watermark": False})
-    assert torch.equal(served.scores[0], plain.scores[0])
-    assert any("not watermarked" in str(warning.message) for warning in caught) is ("watermark" not in options)
+    with pytest.raises(OperatingError, match="COINS-37"):
+        ask(model, tokenizer, processor, **options)
+    assert ask(model, tokenizer, processor, **options, watermark=False).scores
 
 
 def test_positional_arguments_reach_the_model(model: Any, tokenizer: Any, key_file: Path) -> None:
@@ -319,8 +315,10 @@ def test_vllm_clients_have_no_say(
     vllm: Any, config: Any, tokenizer: Any, key_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("GLASSLOG_COINS_TRUST_REQUESTS")
-    with pytest.warns(UserWarning, match="only the first key"):
-        processor = vllm.WatermarkProcessor(config, torch.device("cpu"), False)
+    with pytest.raises(OperatingError, match="COINS-37"):
+        vllm.WatermarkProcessor(config, torch.device("cpu"), False)
+    monkeypatch.setenv("GLASSLOG_COINS_KEY", str(key_file))
+    processor = vllm.WatermarkProcessor(config, torch.device("cpu"), False)
     requests = [params(extra_args={"coins": said}) for said in ("false", 0, "mill", "unknown", ["mill"])]
     requests += [params(n=2), params(structured_outputs=object())]
     for request in requests:

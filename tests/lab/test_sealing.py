@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 from collections.abc import Callable
 from functools import cache, partial
 from pathlib import Path
@@ -549,6 +550,13 @@ def test_escrow_from_the_command_line(shell: Callable[..., str]) -> None:
     for custodian in ("c3", "c1"):
         shell("escrow_decrypt", f"shares/{custodian}.share", "--key", custodian, "-o", f"{custodian}.open")
     refused("SEAL-12", lambda: shell("escrow_combine", "c1.open", "--vault", "v"))
+    refused("FILE-01", lambda: shell("escrow_combine", "c3.open", "c1.open", "--vault", "mistyped"))
+    Vault.create(Path("other")).keep(said(2))
+    Path("other/vault.key").unlink()
+    shutil.copytree("v", "without-keys", ignore=shutil.ignore_patterns("keys"))
+    for folder in ("other", "without-keys"):
+        refused("SEAL-23", partial(shell, "escrow_combine", "c3.open", "c1.open", "--vault", folder))
+        assert not Path(folder, "vault.key").exists()
     assert json.loads(shell("escrow_combine", "c3.open", "c1.open", "--vault", "v", "--json"))["restored"] == "vault"
     assert list(json.loads(shell("list_vault", "v", "--json"))["entries"]) == [name]
     assert name in shell("list_vault", "v")

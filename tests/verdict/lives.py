@@ -49,6 +49,10 @@ class Released:
         return any(each.is_vetoed for each in self.lineage)
 
     @property
+    def accusers(self):
+        return {each.flagged_by for each in self.lineage if each.flagged_by}
+
+    @property
     def is_honest(self):
         """Whether its author stands by it. An ancestor that was only superseded says nothing against it."""
         return self.withdrawn_as is None and not self.is_recalled

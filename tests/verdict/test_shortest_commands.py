@@ -3,6 +3,7 @@
 Every reader is asked about generated lives (`verdict.lives`). `GLASSLOG_LIVES` sets their number.
 """
 
+import json
 import os
 import shutil
 import socket
@@ -54,7 +55,8 @@ class Scene:
         self.allowlist = folder / "rules.toml"
         rules = f'[[allow]]\npublishers = {list(PUBLISHERS)}\n[[allow]]\npinned_by = "{APPROVER}"\n'
         self.allowlist.write_text(f'policy = "policy"\n{rules}')
-        self.now = world.state.time / 1_000 + (2 * DAY if FROZEN in life.copies.values() else 60)
+        self.age = 2 * DAY if FROZEN in life.copies.values() else 60
+        self.now = world.state.time / 1_000 + self.age
         self._machines = 0
 
     def _write_dishonest_copy(self, kind):
@@ -69,7 +71,7 @@ class Scene:
             shutil.rmtree(copy / "tile" / "entries")
 
     def ask(self, reader, released):
-        """Return whether a reader succeeds on a new machine, which remembers nothing of the log."""
+        """Return what a reader says on a new machine, which remembers nothing of the log."""
         self._machines += 1
         state = {"XDG_STATE_HOME": str(self.folder / f"state-{self._machines}")}
         with patch.dict(os.environ, state), patch.object(time, "time", lambda: self.now):
@@ -88,24 +90,27 @@ class Scene:
     def apply_allowlist(self, model, _author):
         return run_cli("verify", model, "--allowlist", self.allowlist).returncode == 0
 
+    def assess(self, model, _author):
+        return run_cli("model", "assess", model, "--log", self.site, "--policy", self.policy, "--json")
+
     def describe_for_explorer(self):
         return {
             "folder": str(self.site),
             "policy": self.policy.read_text(),
             "genesis": self.life.writer.world.membership.genesis_hash.hex(),
-            "questions": [("objections", str(each.release.index)) for each in self.life.releases],
+            "age": self.age,
+            "questions": [("answer", each.download.listed.root.hex()) for each in self.life.releases],
         }
 
 
 def list_broken_promises(scene):
     life = scene.life
     for released in life.releases:
-        is_flagged = any(each.flagged_by for each in released.lineage)
         for reader in (scene.run_command, scene.call_function, scene.apply_allowlist):
             is_recalled, is_honest = released.is_recalled, released.is_honest
             if reader == scene.apply_allowlist:  # it relies on the approver, and refuses every warning
                 is_recalled = is_recalled or released.has_vetoed_lineage
-                is_honest = is_honest and not released.has_vetoed_lineage and not is_flagged
+                is_honest = is_honest and not released.has_vetoed_lineage and not released.accusers
             where = f"seed {life.seed}, {reader.__name__}, {released.download.name}, {life.copies}"
             if scene.ask(reader, released):
                 if is_recalled:
@@ -116,11 +121,18 @@ def list_broken_promises(scene):
                 yield f"{where}: an honest model fails"
 
 
-def list_explorers_broken_promises(scene, answers):
+def list_wrong_answers(scene, answers):
+    """The explorer and `model assess` read one copy. They also report a flag that `verify` only warns of."""
     for released, answer in zip(scene.life.releases, answers, strict=True):
-        is_refused = any(each["level"] == "refusal" for each in answer["told"]["objections"])
-        if is_refused == released.is_honest:
-            yield f"seed {scene.life.seed}, the explorer, {released.download.name}: {answer}"
+        where = f"seed {scene.life.seed}, {released.download.name}"
+        state, assessed = answer["told"]["state"], scene.ask(scene.assess, released)
+        is_clear = released.is_honest and not released.accusers and scene.age < DAY
+        if (state == "not-flagged") != is_clear:
+            yield f"{where}: the explorer says {state}"
+        if (assessed.json["answer"]["state"], assessed.returncode == 0) != (state, is_clear):
+            yield f"{where}: `model assess` says {assessed.json['answer']['state']}, and the explorer {state}"
+        if released.flagged_by and released.flagged_by not in json.dumps(assessed.json["answer"]):
+            yield f"{where}: `model assess` does not name the accuser"
 
 
 @pytest.mark.usefixtures("real_age_limits")
@@ -140,5 +152,5 @@ def test_the_shortest_command_of_every_reader_keeps_the_promise(seeds, tmp_path)
         broken = [fault for scene in scenes for fault in list_broken_promises(scene)]
     answered = ask("claims", {"logs": [scene.describe_for_explorer() for scene in scenes]})["logs"]
     for scene, answers in zip(scenes, answered, strict=True):
-        broken += list_explorers_broken_promises(scene, answers)
+        broken += list_wrong_answers(scene, answers)
     assert broken == []

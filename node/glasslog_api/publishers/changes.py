@@ -69,6 +69,9 @@ def change_keys(
         refuse(
             "PUBLISHER-05", f"{unknown[0]} is not a key of {folder.name}", "list them with `glasslog publisher keys`"
         )
+    if change.from_index is not None and change.from_index > status.size:
+        fact = f"--from is {change.from_index:,}, but the log has only {status.size:,} items"
+        refuse("PUBLISHER-05", fact, "give the log index of the first entry that you did not sign")
     root, revoked = _read_root(folder, root_file), [b64decode(key) for key in change.revoke]
     keys = [key for key in current.keys if key not in revoked and not (change.rotate and key == status.key)]
     disowned = [] if change.from_index is None else [(key, change.from_index) for key in revoked]

@@ -23,7 +23,7 @@ from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files.export_times import record_export
-from glasslog_host.files.output_files import find_private_key
+from glasslog_host.files.output_files import find_secret
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command, format_serve_command
@@ -44,6 +44,7 @@ from glasslog_reader.trust_files import load_policy
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20
+_WITHOUT_SECRETS = ("tile", "index", "dates", ".git")  # large folders that only glasslog and Git write
 _NO_INDEX = f"none is needed below {SMALL:,} leaves"
 _EXPECTED_COPIES_HELP = "The list of other log copies that the explorer must name. Default: the explorer's own list."
 _Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing one to update.")]
@@ -186,6 +187,10 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
     site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
+    if (found := find_secret(folder, skipped=_WITHOUT_SECRETS)) is not None:
+        path, kind = found
+        fact = f"{path} is {kind}, which serving {folder} would publish"
+        refuse("MIRROR-08", fact, "move that file out of the folder, or choose an empty folder")
     with (
         record_export(source, folder),
         with_fresh_checkpoint(source),
@@ -201,8 +206,6 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
             mirrored = sync_mirror(whole, folder, log.validators, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
-    if not mirrored.before and (key := find_private_key(folder)) is not None:
-        print_error(f"warning: do not serve {folder}: it contains the private key {key}. Use an empty folder instead.")
     if json:
         print_json({**mirrored.to_value(), "mirror": str(folder), "trust_policy": describe_policy(policy).to_value()})
     else:

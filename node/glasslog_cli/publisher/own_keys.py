@@ -23,7 +23,7 @@ from glasslog_api.publishers.status import PublisherStatus, admitted_name, ask_q
 from glasslog_api.publishers.stolen_keys import LapsedWithdrawal
 from glasslog_cli.context import check_policy, check_url, warn_of_overrides
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, PolicyOption
-from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_result
+from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_error, print_result
 from glasslog_host import contexts
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small, write_atomically
@@ -170,7 +170,8 @@ def keys(  # noqa: PLR0913 - a command's options
 ) -> None:
     """List your signing keys, or change them with the root key. A change takes effect as soon as it is logged.
 
-    Disowning a key with --from also cancels the withdrawals that it signed. The command lists them.
+    Disowning a key with --from also cancels the withdrawals that it signed. The command lists them, and then
+    exits with 3, because the withdrawn models verify again until you repeat those that were yours.
     """
     _, folder = _find_publisher()
     if from_index is not None and not revoke:
@@ -197,6 +198,8 @@ def keys(  # noqa: PLR0913 - a command's options
     shown = {name: value[name] for name in ("publisher", "serial", "key_set_index", "keys", "cancelled")}
     shown["lapsed_withdrawals"] = None if lapsed is None else [asdict(each) for each in lapsed]
     print_result(shown, lines, json=json)
+    if lapsed is None or lapsed:
+        raise typer.Exit(EXIT_UNCONFIRMED)
 
 
 def _read_public_key(word: str) -> str:

@@ -73,7 +73,7 @@ def suspend(
         bool, typer.Option("--dry-run", help="With --compromised-from: list those releases, and change nothing.")
     ] = False,
 ) -> None:
-    """Suspend a publisher's name. Allowlists then refuse the models that depend on its pins or releases.
+    """Suspend a publisher's name. `verify` then refuses the models that depend on its pins or releases.
 
     Its withdrawals still count, and it can still revoke keys. If a person leaves, do not suspend the name: revoke their
     signing key with `glasslog publisher keys --revoke`, which keeps their approvals valid.
@@ -245,7 +245,7 @@ def _show(action: str, answer: dict[str, Any], *more: str, json: bool) -> None:
 def _explain_suspension(name: str, config: Path) -> list[str]:
     resume = format_command("publisher", "resume", name, node=config)
     return [
-        f"Allowlists now refuse the models that depend on pins or releases by {name}.",
+        f"`verify` now refuses the models that depend on pins or releases by {name}.",
         "If its holder has only left, end the suspension and revoke their signing key instead.",
         "In the publisher's context, that is `glasslog publisher keys --revoke KEY`.",
         f"To end the suspension: {resume}",

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,12 +15,14 @@ from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import HAS_MODES, describe_os_error, open_plain, write_atomically
 
 _HEAD_BYTES = 1 << 16
-_PRIVATE_KEY = "a private key"
-_CONTENTS = {
-    _PRIVATE_KEY: rb"\A\s*(?:glasslog-key/|PRIVATE\+)|^-----BEGIN [A-Z ]*PRIVATE KEY-----",
+_SECRETS = {
+    "a private key": rb"\A\s*(?:glasslog-key/|PRIVATE\+)|^-----BEGIN [A-Z ]*PRIVATE KEY-----",
     "a publisher's secret": rb"\A\s*glasslog-publisher-key:",
     "a watermark key": rb'\A\s*\{\s*"glasslog-coins-key"',
     "a watermark's secret record": rb"\Aglasslog weight residuals ",
+}
+_CONTENTS = {
+    **_SECRETS,
     "a token or a secret": rb"\A\s*(?:glt_[\w-]+|hf_\w+|[0-9a-fA-F]{64})\s*\Z",
     "a node's rollback guard": rb"\A(?:.{128})?glasslog-mark-1 ",
     "a node's configuration": (
@@ -74,13 +76,26 @@ def check_output(path: Path) -> None:
         refuse("FILE-10", f"{path} is {kind}, and an output never replaces it", "choose another file for the output")
 
 
-def find_private_key(folder: Path) -> Path | None:
-    """Return a private key that is in a folder or directly in one of its subfolders."""
-    for path in (*folder.glob("*"), *folder.glob("*/*")):
-        with suppress(OSError):
-            if path.is_file() and _recognise_place(path) is None and _recognise_content(path) == _PRIVATE_KEY:
-                return path
+def find_secret(folder: Path, skipped: Collection[str]) -> tuple[Path, str] | None:
+    """Return a key or a token below a folder, and what it is. ``skipped`` are subfolders of that folder itself."""
+    for parent, subfolders, names in folder.walk():
+        if parent == folder:
+            subfolders[:] = [name for name in subfolders if name not in skipped]
+        for name in names:
+            path = parent / name
+            with suppress(OSError):
+                if path.is_file() and (kind := _recognise_secret(path)) is not None:
+                    return path, kind
     return None
+
+
+def _recognise_secret(path: Path) -> str | None:
+    # The place comes first, as in ``check_output``.
+    place = _recognise_place(path)
+    if place is not None:
+        return place if path.name in ("vault.key", "token") else None
+    kind = _recognise_content(path)
+    return kind if kind in _SECRETS else None
 
 
 def _recognise_place(target: Path) -> str | None:

@@ -6,7 +6,7 @@
 ``tombstones.log``   erased IDs, with the time
 
 ID is the first 16 bytes of the commitment's SHA-256, in hexadecimal. Erasing an entry destroys its key, which makes
-every copy of the entry unreadable. So back up ``entries/`` but never ``keys/``; escrow ``vault.key`` or single keys.
+the entry unreadable. A backup needs the whole folder but ``vault.key``, which belongs in escrow.
 """
 
 from __future__ import annotations
@@ -89,12 +89,42 @@ class Vault:
         self._box = SecretBox(key)
 
     @classmethod
-    def create(cls, path: Path, key: bytes | None = None) -> Self:
-        """Create an empty vault, or restore a lost ``key``; raises FILE-10 if a key exists, or FILE-08."""
+    def create(cls, path: Path) -> Self:
+        """Create an empty vault; raises FILE-10 if a key exists, or FILE-08."""
         for folder in (path, path / "keys", path / "entries"):
             make_private_folder(folder)
-        write_private(path / "vault.key", key or secrets.token_bytes(32))
+        write_private(path / "vault.key", secrets.token_bytes(32))
         return cls.open(path)
+
+    @classmethod
+    def restore(cls, path: Path, key: bytes) -> Self:
+        """Put a lost ``key`` back into its vault, which must have the entries' own keys.
+
+        Raises:
+            OperatingError: FILE-01 there is no vault; SEAL-23 the key opens no entry; FILE-10 a key exists; FILE-08.
+        """
+        step = "restore the vault's folder from a backup, with its keys/ and entries/, and name it with --vault"
+        if not (path / "entries").is_dir():
+            raise OperatingError("FILE-01", f"there is no vault {path}", step)
+        make_private_folder(path / "keys")  # a backup may have left out an empty folder
+
+        vault = cls(path, key)
+        names = list(vault.names())
+        stored = {entry.name for entry in (path / "entries").iterdir() if _ID.fullmatch(entry.name)}
+        if not names and stored - vault.erased().keys():
+            raise OperatingError("SEAL-23", f"{path}/keys is empty, and the vault's key alone opens no entry", step)
+        if names and not any(map(vault._unwraps, names)):
+            fact = f"these shares are not those of {path}: their key opens none of its entries"
+            raise OperatingError("SEAL-23", fact, "combine the shares that were made for this vault")
+        write_private(path / "vault.key", key)
+        return vault
+
+    def _unwraps(self, name: str) -> bool:
+        try:
+            self._box.decrypt(read_private(self._key_path(name), _KEY_BYTES_MAX) or b"")
+        except CryptoError:
+            return False
+        return True
 
     @classmethod
     def open(cls, path: Path) -> Self:

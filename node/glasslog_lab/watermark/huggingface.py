@@ -9,13 +9,13 @@ The watermark must run last, after temperature, top-k and top-p. ``generate`` th
 
 from __future__ import annotations
 
-import warnings
 from collections import deque
 from collections.abc import Mapping
 from copy import copy
 from pathlib import Path
 from typing import Any, Self
 
+from glasslog_host.errors import refuse
 from glasslog_lab.detection.watermark.logits_update import Array, Watermarker
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Tokenizer, Vocabulary
 
@@ -56,9 +56,6 @@ class WatermarkProcessor:
     def generate(self, model: Model, *args: Any, watermark: bool = True, **options: Any) -> Array:  # noqa: ANN401 - the model's own
         """Call ``model.generate`` with the watermark applied.
 
-        If the options rule out the watermark (B7), such as greedy decoding or beam search, this warns and generates
-        without it.
-
         Args:
             model: A transformers model with a ``generate`` method.
             *args: Positional arguments of ``model.generate``.
@@ -67,11 +64,15 @@ class WatermarkProcessor:
 
         Returns:
             The result of ``model.generate``.
+
+        Raises:
+            OperatingError: COINS-37 if the options rule out the watermark, as greedy decoding and beam search do.
         """
         named = dict(zip(_POSITIONAL, args, strict=False)) | options
         if watermark and (reason := _find_obstacle(model, named)):
-            warnings.warn(f"glasslog: the output is not watermarked, because {reason}", stacklevel=2)
-        elif watermark and (given := named.get("generation_config")) is not None and "watermarking_config" not in named:
+            cause, _, cure = reason.partition(": ")
+            refuse("COINS-37", f"the output cannot be watermarked, because {cause}", f"{cure}, or pass watermark=False")
+        if watermark and (given := named.get("generation_config")) is not None and "watermarking_config" not in named:
             config = copy(given)  # transformers deprecates options beside a configuration
             config.watermarking_config = self
             args = tuple(config if value is given else value for value in args)
@@ -141,6 +142,7 @@ def _find_obstacle(model: Model, options: Mapping[str, Any]) -> str | None:
         "decoding is greedy: pass do_sample=True": not find("do_sample"),
         "decoding is greedy: pass a top_k above 1": find("top_k") == 1,
         "num_return_sequences is above 1: repeat the prompt in a batch": (find("num_return_sequences") or 1) > 1,
-        "prefix_allowed_tokens_fn prescribes a format": options.get("prefix_allowed_tokens_fn") is not None,
+        "a format is prescribed: omit prefix_allowed_tokens_fn": options.get("prefix_allowed_tokens_fn")
+        is not None,
     }
     return next((reason for reason, applies in obstacles.items() if applies), None)

@@ -13,7 +13,6 @@ temperature, and the second before. Both apply top-k and top-p afterwards.
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
@@ -89,8 +88,8 @@ class WatermarkProcessor(*_list_interfaces()):  # type: ignore[misc]  # not inst
         self._requests = dict[int, _Request]()
         self._trusts_requests = _trusts_requests()
         if len(self._keys) > 1 and not self._trusts_requests:
-            advice = f"behind a gateway that sets `{OPTION}` on every request, set {TRUST_VARIABLE}=1"
-            warnings.warn(f"glasslog: only the first key of {VARIABLE} is used. For groups, {advice}", stacklevel=2)
+            step = f"name one key; or, behind a gateway that sets `{OPTION}` on every request, set {TRUST_VARIABLE}=1"
+            refuse("COINS-37", f"{VARIABLE} names several keys, but no request may choose among them", step)
 
     @classmethod
     def validate_params(cls, sampling_params: Foreign) -> None:

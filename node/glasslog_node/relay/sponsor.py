@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 
 import structlog
@@ -93,7 +93,10 @@ class Sponsor:
             self._check_name(view, name)
             _require_unmarked(view, keys.publisher)
             earlier = view.admission(name) or Admission(status="active", quota=DEFAULT_QUOTA)
-            admission = edit(replace(earlier, status="active"))
+            if earlier.status == "suspended":  # a repeated request must not give a stolen key its name back
+                step = f"if its keys are safe, run `glasslog publisher resume {name}` first"
+                raise RequestError("RELAY-11", f"{name} is suspended", step, status=422)
+            admission = edit(earlier)
             if "." in name.partition("@")[0] and admission.domain_checked is None:
                 raise _refused_name(f"the domain of {name} was not checked", "use `glasslog publisher admit`")
             current = view.registry.key_set(keys.publisher)

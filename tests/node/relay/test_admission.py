@@ -78,6 +78,7 @@ def test_admitting_again_logs_nothing_and_a_change_keeps_the_other_fields(office
         await desk.settle()
         assert len(office.statements()) == 3
         assert b"Acme Research" in office.statements()[-1]
+        assert outcome(await desk.ask_admission(desk.publisher("acme"))) == (422, "RELAY-11")
         for body in ({}, {"name": "A"}, {"name": "acme", "entries_per_day": -1}, {"request": "x"}):
             assert (await desk.admin.post("/v1/publishers", json=body)).status_code == 400
 

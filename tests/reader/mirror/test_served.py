@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Generator, Iterator
@@ -53,14 +54,14 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
 
 @contextmanager
 def serve_by_nginx(mirror: Path, folder: Path, further: str = "") -> Generator[str]:
-    """Serve a mirror by the project's configuration, but for address and folder; gives the URL.
+    """Serve a mirror by the project's configuration, but for address, folder and TLS; gives the URL.
 
     ``further`` is more configuration, in which ``MIRROR`` stands for that address.
     """
     assert NGINX is not None
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    served = CONF.read_text()
-    for ours, here in (("listen 80", f"listen {address}"), ("root /mnt/mirror", f"root {mirror}")):
+    served = re.sub(r"(?m)^ *(?:ssl_|listen \[).*\n", "", CONF.read_text())
+    for ours, here in (("listen 443 ssl", f"listen {address}"), ("root /mnt/mirror", f"root {mirror}")):
         assert ours in served
         served = served.replace(ours, here)
     (folder / "mirror.conf").write_text(served + further.replace("MIRROR", address))

@@ -9,6 +9,7 @@ import glasslog
 from glasslog_api.arguments import ignore_progress
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.verifier import Verifier
+from support.command_line import run_cli
 from support.single_operator import OPERATOR
 from system.sequences.invariants import find_missed_commit
 from system.sequences.model import Approval, Disowning, Withdrawal
@@ -168,7 +169,8 @@ class TeamSequence(Sequence):
             disowned = [each for each in self.events[since:] if self.events[-1].covers(each)]
             self.say(f"{author} disowns its last {len(disowned)} events")
         self.say(f"{author} revokes its signing key")
-        run_successfully("publisher", "keys", *options)
+        outcome = run_cli("publisher", "keys", *options, "--json")
+        assert outcome.returncode == (3 if outcome.json["lapsed_withdrawals"] else 0), outcome
         self.key_starts[author] = len(self.events)
 
     # --- verdicts ---
