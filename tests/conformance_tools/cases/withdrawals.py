@@ -237,9 +237,9 @@ def weights_withdrawn_under_another_name():
     return after_withdrawal(publish(OTHER_CONFIGURATION, name="old"), attrgetter("model"))
 
 
-@case("VF5.4", VERIFIED)
+@case("VF5.9", REFUSED)
 def base_model_withdrawn():
-    """The cited base model was withdrawn, which is only a warning."""
+    """The cited base model was withdrawn for cause."""
     base = publish(OTHER_WEIGHTS, OTHER_TENSORS, name="base")
     reference = {"digest": root_digest(OTHER_TENSORS) | id_digest(base.model)}
     return after_withdrawal(base, attrgetter("model"), baseModel=[reference])
@@ -317,6 +317,18 @@ def age_at_the_maximum():
 def age_above_the_maximum():
     """The second latest of four cosignatures is one second too old."""
     return HONEST.with_log(max_age=3_600, time=CHECKPOINT_TIME + 3_601)
+
+
+@case("VF5.8", VERIFIED)
+def younger_than_a_day():
+    """No maximum age is given, and the mirror is 23 hours old."""
+    return HONEST.with_log(time=CHECKPOINT_TIME + 23 * 3_600)
+
+
+@case("VF5.8", UNDETERMINED)
+def older_than_a_day():
+    """No maximum age is given, and the mirror is 25 hours old."""
+    return HONEST.with_log(time=CHECKPOINT_TIME + 25 * 3_600)
 
 
 @case("VF5.8", REFUSED)

@@ -68,12 +68,13 @@ const PROCEDURES: Record<string, (given: Case) => Promise<string>> = {
     const { checkFiles, findByFiles, findByWeights } = await import("../../../node/glasslog_explorer/claims/file-check.ts");
     const { openFinder } = await import("../../../node/glasslog_explorer/search/index.ts");
     const { Log } = await import("../../../node/glasslog_explorer/verifier/log.ts");
+    Date.now = () => 1_000 * Number(values.time);
     const log = await Log.open(folderSource(values.log), { policy });
     const [finder, local] = [await openFinder(log), await readFolder(input)];
     if (local.proof) await log.checkExtends(local.proof.checkpoint);
     const target = (await findByWeights(finder, local)) ?? (await findByFiles(finder, local));
     const check = target && (await checkFiles(finder, log, local, { ...target, author: values.publisher }));
-    if (check?.verdict === "same") return values["max-age"] ? "undetermined\nthe page has no maximum age" : "verified";
+    if (check?.verdict === "same") return values["max-age"] ? "undetermined\nthe page has no other maximum age" : "verified";
     const isOpen = check && ["unsure", "weights", "partial"].includes(check.verdict);
     return `${isOpen ? "undetermined" : "refused"}\n${check?.verdict ?? "no such release"}`;
   },
