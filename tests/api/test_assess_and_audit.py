@@ -171,7 +171,7 @@ def test_the_first_line_of_assess_says_what_qualifies_the_result() -> None:
         f"model assess {TUNED} --log replica",
         f"model assess {'ab' * 32} --log replica --policy policy",
     )
-    assert run_command(unconfirmed).stdout.startswith("NOT FLAGGED in an unconfirmed log: ")
+    assert run_command(unconfirmed).stdout.startswith("UNKNOWN in an unconfirmed log: ")
     assert run_command(unknown).stdout.startswith("UNKNOWN: ")
     assert "\nCONSISTENT in an unconfirmed log: " in run_command(f"{unconfirmed} --verbose").stdout
     assert "\nNO CLAIM FOUND: " in run_command(f"{unknown} --verbose").stdout

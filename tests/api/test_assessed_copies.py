@@ -13,11 +13,12 @@ from api.test_log_copies import CopiedLog
 from explorer.javascript import ask
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import list_subjects
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.field_types import HEAD, TENSORS, Resource
 from glasslog.predicates.release import Release
 from support.approved_models import cite
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
+from support.floods import KINDS, OWN
 from support.monitored_log import withdraw
 from support.witnessed_log import cosign
 
@@ -78,13 +79,13 @@ def test_without_a_policy_nothing_passes_and_a_withdrawal_still_counts(log):
     assert summarize(log.assess("other", "--log", "site")) == (1, "WITHDRAWN in an unconfirmed log")
 
 
-def test_a_broken_rule_fails_and_is_named_in_the_first_line(log):
-    model, release = log.release(LAB, "model")
-    log.add(LAB, replace(Release.read(release), version="2", license="Apache-2.0").statement(*list_subjects(model)))
-    status, heading = summarize(log.assess("model"))
-    failures = glasslog.assess("model", log="site", policy="policy").failures
-    (rule,) = {each["rule"] for each in failures if each["severity"] in ("critical", "major")}
-    assert (status, heading) == (1, f"NOT FLAGGED, but the custody rule {rule} fails")
+def test_broken_rules_fail_and_are_named_in_the_first_line(log):
+    _, release = log.release(LAB, "model")
+    log.add(LAB, KINDS["runs"](OWN, 0), KINDS["segments"](OWN, 0))
+    of_other_weights = (Resource(digest={HEAD: OWN.run}),)
+    log.add(LAB, replace(Release.read(release), version="2", runs=of_other_weights).statement(*list_subjects(release)))
+    heading = "NOT FLAGGED, but the custody rules output-mismatch, undeclared-data fail"
+    assert summarize(log.assess("model")) == (1, heading)
 
 
 def test_a_broken_log_fails_and_is_named_in_the_first_line(log):

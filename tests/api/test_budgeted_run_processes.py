@@ -45,8 +45,8 @@ def test_a_killed_and_then_finished_run_is_shown_as_it_was_committed(
         (f"verify final --publisher {LAB} --require run", 0),
         (f"verify final --publisher {LAB} --require run --log {log}", 0),
         (f"model lineage final --log {log}", 0),
-        (f"model assess final --log {log} --verbose", 3),
+        (f"model assess final --log {log} --verbose", 0),
     ):
         shown = tell(f"{command} {trusted}", status)
         assert (shown.count(WHOLE), "further steps" in shown) == (1, False), command
-    assert "training 11 steps" in tell(f"model assess final --log {log} {trusted}", 3)
+    assert "training 11 steps" in tell(f"model assess final --log {log} {trusted}", 0)

@@ -149,7 +149,7 @@ def test_a_third_partys_terms_and_withdrawal_of_the_same_weights_stop_nothing(la
     labs.train("student", dataset=labs.attest_data("outputs", "--generated-by", "served"))
     labs.publish("student", "--teacher", "served")
     labs.verify("student")
-    assessed = labs.run("model", "assess", "student", "--log", labs.log, "--verbose", status=3).stdout
+    assessed = labs.run("model", "assess", "student", "--log", labs.log, "--verbose").stdout
     assert assessed.startswith("NOT FLAGGED: ")
     assert assessed.count("FLAGGED") == 1
 

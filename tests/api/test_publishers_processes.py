@@ -180,7 +180,7 @@ def test_two_commands_admit_a_publisher_under_load_and_every_reader_names_it(net
     assert all(name in text for text in (offline, online))
     assert name in reader.run("log", "search", published.root, *trust).stdout
     assert name in reader.run("model", "lineage", "acme-model", *trust).stdout
-    assert name in reader.run("model", "assess", "acme-model", *trust, status=3).stdout
+    assert name in reader.run("model", "assess", "acme-model", *trust).stdout
     asked = ("--policy-source", "a letter", "--question", "Whose model is it?")
     reader.run("log", "report", "--model", "acme-model", *trust, *asked, "-o", "report.html")
     assert f"{name} attested them" in re.sub("<[^>]*>", "", Path("report.html").read_text())

@@ -205,25 +205,31 @@ def report_evidence(model, reference, number=1):
     return finding.statement(*list_subjects(statement))
 
 
+def attest_fine_tune(log, envelope):
+    """Let the validator attest a model whose base is a publisher's, and return its content root."""
+    root = bytes(range(32))
+    base = Resource(digest={TENSORS: OWN.weights, STATEMENT: statement_id(envelope)})
+    statement = KINDS["models"](replace(OWN, weights=root), 0)
+    model = replace(Model.read(statement), content_root=Commitment(digest={TENSORS: root}), base_model=(base,))
+    log.add(VALIDATOR, model.statement(*list_subjects(statement)))
+    return root
+
+
 def test_a_validator_cannot_prevent_a_verdict_by_linking_a_model_to_a_long_history(log, monkeypatch):
-    acme = log.admit("acme", VALIDATOR)
-    log.relay(acme, base := KINDS["models"](OWN, 0))
-    log.add(THIRD_LAB, *(KINDS["datasets"](OWN, number) for number in range(TILE_WIDTH)))
+    acme, base, _ = start_long_history(log)
     log.relay(acme, withdraw(base))
     model, _ = log.release(LAB, "model")
     log.add(VALIDATOR, report_evidence(model, OWN.weights))
-    assert "incomplete-search" not in verify_remotely(log, monkeypatch, [LAB])[1]
+    log.publish()
+    monkeypatch.setattr(raw_search, "HISTORY_BUNDLES_MAX", 1)
+    with serve_folder(Path("site")) as served:
+        assert log.check("model", served.url, **RELEASED) == (0, [])
 
 
 def test_a_validator_cannot_prevent_a_verdict_by_attesting_an_uncited_base_first(log, monkeypatch):
     acme, base, envelope = start_long_history(log)
     log.relay(acme, withdraw(base))
-    public = bytes(range(32))
-    long_history = Resource(digest={TENSORS: OWN.weights, STATEMENT: statement_id(envelope)})
-    squatting = KINDS["models"](replace(OWN, weights=public), 0)
-    content_root = Commitment(digest={TENSORS: public})
-    citing = replace(Model.read(squatting), content_root=content_root, base_model=(long_history,))
-    log.add(VALIDATOR, citing.statement(*list_subjects(squatting)))
+    public = attest_fine_tune(log, envelope)
     log.release(LAB, "model", Resource(digest={TENSORS: public}))
     assert verify_remotely(log, monkeypatch, [LAB]) == (0, [])
 

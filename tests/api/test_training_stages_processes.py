@@ -133,8 +133,8 @@ class Lab:
         return self.run("verify", folder, "--publisher", OPERATOR, "--require", "run", *words, status=status)
 
     def assess(self, folder):
-        """Return the exit status of `model assess`, which is 1 for contradictory attestations."""
-        return run_cli("model", "assess", folder).returncode
+        """Return the result of the custody rules."""
+        return run_cli("model", "assess", folder, "--json").json["result"]
 
     def list_datasets(self, folder):
         """Return the names of the datasets in a release's lineage, which must lack no attestation."""
@@ -392,7 +392,7 @@ def test_training_on_after_a_replay_leaves_an_earlier_release_consistent(lab, re
     before = lab.assess("one")
     lab.job("two", load_from="one")
     lab.publish("two")
-    assert lab.assess("one") == before not in (1, 2)
+    assert lab.assess("one") == before in ("consistent", "incomplete")
 
 
 def test_a_resumed_copy_of_the_records_folder_becomes_a_branch(lab):
@@ -404,7 +404,7 @@ def test_a_resumed_copy_of_the_records_folder_becomes_a_branch(lab):
     assert "branch" not in lab.attest().stderr
     lab.job("b", load_from="one", rates=[3], records="copy")
     assert lab.attest(records="copy").stderr.count("begins a branch") == 1
-    assert lab.assess("one") == before not in (1, 2)
+    assert lab.assess("one") == before in ("consistent", "incomplete")
     for folder, records in (("a", RECORDS), ("b", "copy")):
         lab.publish(folder, "--run", records)
         lab.verify(folder)
@@ -444,7 +444,7 @@ def test_the_follower_and_publish_log_one_version_of_a_run(lab, is_followed_firs
     lab.attest(*follow)
     assert lab.count_versions("run") == 1
     lab.verify("one")
-    assert lab.assess("one") not in (1, 2)
+    assert lab.assess("one") in ("consistent", "incomplete")
 
 
 def test_a_followers_options_do_not_misdescribe_a_later_stage(lab):

@@ -50,8 +50,8 @@ PARSED_ONLY = {
     "bench watermark ": "a long benchmark",
 }
 """By the beginning of an example: why it cannot run here."""
-STATUSES = {"model diff": 1, "model assess": 3}
-"""The verdicts that are not 0: the models differ; attestations are missing."""
+STATUSES = {"model diff": 1}
+"""The verdicts that are not 0: the models differ."""
 OTHER_INSTITUTES = ("fr", "jp", "br")
 TRAINING = """
 from glasslog_lab.recorder import Memory

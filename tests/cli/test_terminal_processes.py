@@ -98,7 +98,7 @@ def test_the_first_commands_fit_a_terminal(hub):
     assert len(show(*verify)) == len(run_cli(*verify).stdout.splitlines()) == 7
     assert ["/policy" in run_cli(*verify, *more).stdout for more in ([], ["--verbose"])] == [False, True]
     assert "pkg:generic/my-model@1" in run_cli(*publish, "--verbose").stdout
-    assessed = show("model", "assess", "model", status=3)
+    assessed = show("model", "assess", "model")
     assert assessed[0] == f"NOT FLAGGED: my-model@1 by {OPERATOR}"
     unstated = " ".join(" ".join(assessed).split()).partition("not stated")[2]
     assert ("made from" in unstated, "evaluation" in unstated) == (True, True)

@@ -85,13 +85,14 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_auditors_commands_work(place: Path) -> None:
     there = ["--log", "log", "--policy", "policy"]
     tuned = root("tuned").hex()
+    size = (place / "log/checkpoint").read_text().splitlines()[1]
     commands: dict[str, list[str]] = {
         "verify": ["verify", "bundle", "--policy", "policy"],
         "audit": ["audit", "--log", "replica", "--policy", "policy", "--against", "log"],
         "find": ["log", "search", tuned, *there, "--proofs", "proofs"],
         "list": ["log", "list", "--log", "replica", "--policy", "policy"],
         "lineage": ["model", "lineage", tuned, *there, "--format", "svg"],
-        "assess": ["model", "assess", tuned, *there],
+        "assess": ["model", "assess", tuned, *there, "--at", size],  # the log's fixed date may be any age today
         "compare": ["log", "compare", "replica", "log", "--policy", "policy"],
         "trust": ["log", "policy", "show", "--policy", "policy"],
         "mirror export": ["log", "mirror", "export", "copy", "--log", "replica", "--policy", "policy"],

@@ -119,7 +119,7 @@ class Reader:
 
     def _follow_clock_of(self, address: str) -> None:
         """Read a log with a fixed date an hour after it was signed, so that today's date decides no answer."""
-        folder = _FOLDERS.get(address)
+        folder = Path.from_uri(address).parent if address.startswith("file:") else _FOLDERS.get(address)
         signed_at = None if folder is None else _read_signing_time(folder)
         offset = 0.0
         if signed_at is not None and not 0 <= time.time() - signed_at <= _HOUR_SECONDS:

@@ -35,7 +35,7 @@ from glasslog.predicates.import_record import ImportRecord
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import VerificationError
 from glasslog_artifacts.weights.model_digests import measure
-from support.audit_ledger import LAB, OTHER_LAB
+from support.audit_ledger import LAB, OTHER_LAB, START
 from support.claims_ledger import Step, Story
 from support.relayed_story import ACME
 
@@ -232,10 +232,24 @@ def test_a_proof_cannot_hide_the_first_publisher(visitor: Reader, published: Pub
     assert visitor.page.locator(".notice.checked").count() == 0
 
 
-def test_intact_files_are_not_green_if_a_source_is_withdrawn(visitor: Reader, published: Published) -> None:
+def test_intact_files_are_refused_if_a_source_is_withdrawn(visitor: Reader, published: Published) -> None:
     choose_folder(visitor, published.folders / "derived")
-    assert (read_verdict(visitor), "safety" in visitor.told) == ("same", True)
+    assert (read_verdict(visitor), "safety" in visitor.told) == ("refused", True)
     assert visitor.page.locator(".notice.checked").count() == 0
+
+
+@pytest.mark.parametrize(("days", "caution"), [(800, "too long ago"), (-800, "in the future")], ids=["old", "ahead"])
+def test_an_old_copy_confirms_no_files_and_still_shows_a_withdrawal(
+    reader: Reader, served: Host, published: Published, days: int, caution: str
+) -> None:
+    reader.has_own_clock = True
+    reader.page.clock.set_fixed_time(START / 1_000 + days * 86_400)
+    reader.open(served.address, "file")
+    assert caution in reader.status.inner_text()
+    choose_folder(reader, published.folders / "plain")
+    assert (read_verdict(reader), caution in reader.told) == ("unsure", True)
+    choose_folder(reader, published.folders / "withdrawn")
+    assert read_verdict(reader) == "withdrawn"
 
 
 def test_an_address_chooses_the_author(reader: Reader, served: Host, published: Published) -> None:

@@ -92,7 +92,7 @@ def test_each_command_that_the_demo_suggests_works_as_typed(played: tuple[Path, 
     commands = list_commands(printed)
     assert [command.split()[1] for command in commands] == ["audit", "verify", "model", "dataset"]
     for command in commands:
-        glasslog(command, folder, status=3 if "model assess" in command else 0)  # the copy's lineage has gaps
+        glasslog(command, folder, status=1 if "model assess" in command else 0)  # a lead flags the copy
     with urlopen(re.search(r"file://\S+", printed)[0]) as report:
         assert "reports a lead that links “basalt-one”" in report.read().decode()
     assert len(printed.splitlines()) <= 60, "the story is short enough to read"

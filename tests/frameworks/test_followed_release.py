@@ -77,12 +77,12 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     assert [line.strip().split(" (")[0].split(" ")[0] for line in lines] == ["model", "trained", "trained"]
     assert "training run 'run'" in lines[1]
     assert "dataset data.csv" in lines[2]
-    assessed = glasslog("model", "assess", tmp_path / "released", *log, "--verbose", status=3).stdout
+    assessed = glasslog("model", "assess", tmp_path / "released", *log, "--verbose").stdout
     assert "missing:" not in assessed
     assert "4 of 5 applicable rules passed" in assessed
     assert "order committed, not examined" in assessed, "until an independent replay matches (C6)"
 
     without = log_of(tmp_path / "part", run, model)
-    told = json.loads(glasslog("model", "assess", tmp_path / "released", *without, "--json", status=3).stdout)
+    told = json.loads(glasslog("model", "assess", tmp_path / "released", *without, "--json").stdout)
     [missing] = told["lineage"]["missing"]
     assert missing["fact"] == f"dataset {options['--dataset'][:16]} has no attestation"

@@ -148,7 +148,7 @@ class Labs:
     def assert_honest(self, folder: str) -> None:
         verified, assessed = self.verify(folder), self.read("model", "assess", folder, "--verbose")
         assert verified.returncode == 0, verified
-        assert assessed.returncode == 3, assessed  # there are gaps, such as a base without a run
+        assert assessed.returncode == 0, assessed
         heading, _, details = assessed.stdout.partition("\n")
         assert heading.startswith("NOT FLAGGED: "), assessed.stdout
         assert "No contradiction" in details

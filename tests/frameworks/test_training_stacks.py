@@ -171,7 +171,7 @@ def test_the_suggested_publish_gives_a_model_that_verifies_with_its_run(
     assert run(["verify", "recorded/final", "--publisher", LAB, "--require", "run"]) == 0
 
     capsys.readouterr()
-    assert run(["model", "assess", "recorded/final", "--json"]) == 3
+    assert run(["model", "assess", "recorded/final", "--json"]) == 0
     results = {rule["rule"]: rule["result"] for rule in json.loads(capsys.readouterr().out)["rules"]}
     assert "fail" not in results.values()
     assert (results["output-mismatch"], results["step-gap"]) == ("pass", "pass")

@@ -52,7 +52,7 @@ def list_dates(network: testnets.Testnet, weights: Path, index: int, folder: Pat
     log = ("--log", copy, "--policy", policy)
     found = ask("log", "search", weights, *log, "--json")
     lineage = ask("model", "lineage", weights, *log, "--format", "json")
-    assessed = ask("model", "assess", weights, *log, "--json", status=3)  # nobody says how it was trained
+    assessed = ask("model", "assess", weights, *log, "--json")
     report = folder / "report.json"
     why = ("--policy-source", "its folder", "--question", "when was this stated?")
     ask("log", "report", "--log", copy, "--policy", policy, *why, "--model", weights, "--json", "-o", report)

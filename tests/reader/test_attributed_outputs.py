@@ -158,7 +158,7 @@ def test_publisher_selects_one_claim() -> None:
         glasslog.assess(PUBLIC, log="log", policy="policy", publisher=name, trust=[OTHER_LAB])
         for name in (None, OTHER_LAB)
     )
-    assert (first.result, first.publisher, first.status) == ("contested", LAB, 3)
+    assert (first.result, first.publisher, first.status) == ("contested", LAB, 1)
     assert (chosen.result, chosen.publisher, chosen.contested) == ("incomplete", OTHER_LAB, True)
     assert [claim["name"] for claim in chosen.claims] == ["Aurora", "gpt2"]
     answers = json.dumps(chosen.to_dict()["answers"][:5])  # the last quotes a link, which names the first claim

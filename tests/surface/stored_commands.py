@@ -106,9 +106,9 @@ _ON_PUBLISHING = f"""
     0 verify glasslog-records/tune.journal --step 3
     0 verify answer.txt {QUESTION}
     0 audit {LOG} --since tuned/glasslog.proof
-    3 model assess tuned {LOG}
-    3 model assess sponsored --publisher {PUBLISHER} {LOG}
-    3 model assess retired {LOG}
+    0 model assess tuned {LOG}
+    0 model assess sponsored --publisher {PUBLISHER} {LOG}
+    1 model assess retired {LOG}
     0 model assess ../training/digits.safetensors {MEMBER} {LOG}
     0 model lineage tuned {LOG}
     0 model lineage sponsored --publisher {PUBLISHER} {LOG}

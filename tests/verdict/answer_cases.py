@@ -235,7 +235,7 @@ CASES = {
     ),
     "the run did not produce the weights": Case(
         of_story("other", release_other_weights),
-        "NOT FLAGGED, but 1 custody rule fails",
+        "NOT FLAGGED, but the custody rule output-mismatch fails",
         {"rules": ["output-mismatch"]},
     ),
     "models that the run does not name": Case(

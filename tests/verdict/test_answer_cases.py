@@ -54,7 +54,7 @@ def test_verbose_begins_with_the_same_answer_and_has_the_same_status(tmp_path):
     short, verbose = assess(case, tmp_path), assess(case, tmp_path, "--verbose")
     assert verbose.stdout.startswith(short.stdout.partition("Trust policy")[0])
     assert "step-gap" in verbose.stdout
-    assert short.returncode == verbose.returncode == 3
+    assert short.returncode == verbose.returncode == 0
 
 
 def test_a_partisans_many_links_do_not_displace_another_examiners(tmp_path):
@@ -105,5 +105,5 @@ def test_the_withdrawal_of_a_cited_claim_on_the_same_weights_is_not_played_down(
 def test_an_answer_for_an_earlier_size_says_so(tmp_path):
     size = tell(release_again("safety")).indices["withdrawal"]
     printed = assess(Case(of_story("one", lambda: release_again("safety")), "", {}), tmp_path, "--at", size).stdout
-    assert printed.startswith("NOT FLAGGED: ")
+    assert printed.startswith("NOT FLAGGED as of 2027-01-15T")
     assert f"as of size {size}. Any later entries were left out." in printed

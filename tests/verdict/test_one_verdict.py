@@ -20,7 +20,7 @@ pytestmark = pytest.mark.main
 
 ROOT = Path(__file__).parents[2]
 OBJECTIONS = ("glasslog.claims.verdict.objections", "glasslog.claims.objections")  # the old path still imports
-ABOUT_THE_COPY_OR_THE_POLICY = {"stale_checkpoint", "future_checkpoint", "incomplete_search", "policy_beside_model"}
+ABOUT_THE_SEARCH = {"incomplete_search"}
 ABOUT_ANOTHER_VERDICT = {"outside_reference"}  # it passes on what the same function said about a reference
 
 
@@ -84,13 +84,13 @@ def list_called(source):
     return called
 
 
-def test_outside_claims_only_objections_about_the_copy_of_the_log_or_the_policy_are_created():
+def test_outside_claims_only_objections_about_the_search_or_a_reference_are_created():
     makers, created = list_objection_makers(), {}
     for path in (*ROOT.glob("node/**/*.py"), *ROOT.glob("protocol/**/*.py")):
         source = path.read_text()
         if not path.is_relative_to(ROOT / "protocol/glasslog/claims") and "bjection" in source:
             created |= dict.fromkeys(list_called(source) & makers, path)
-    assert created.keys() == ABOUT_THE_COPY_OR_THE_POLICY | ABOUT_ANOTHER_VERDICT, created
+    assert created.keys() == ABOUT_THE_SEARCH | ABOUT_ANOTHER_VERDICT, created
 
 
 @pytest.mark.parametrize(
@@ -104,4 +104,4 @@ def test_outside_claims_only_objections_about_the_copy_of_the_log_or_the_policy_
     ],
 )
 def test_a_planted_objection_is_found(planted):
-    assert list_called(planted) & list_objection_makers() - ABOUT_THE_COPY_OR_THE_POLICY
+    assert list_called(planted) & list_objection_makers() - ABOUT_THE_SEARCH

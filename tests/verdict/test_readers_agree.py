@@ -53,7 +53,6 @@ def test_the_oracle_knows_every_code_but_those_about_the_copy_of_the_log():
     assert {code.value for code in Code} - CODES - PIN_CODES == {
         "stale-checkpoint",
         "incomplete-search",
-        "policy-beside-model",
         "outside-reference",
     }
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import os
+import time
 import zipfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -42,11 +44,23 @@ def glasslog_process(folder: Path, *arguments: str, **environment: str) -> Outco
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("report")
+def story() -> Iterator[Story]:
+    """The log. Its date is fixed, so the examiner's clock is set to a minute after its last height."""
     story = Story().drop("opening").change("summary", compute="1500")
+    now = story.grow().state.time / 1_000 + 60
+    offset, read_real_clock = now - time.time(), time.time
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(time, "time", lambda: read_real_clock() + offset)
+        yield story
+
+
+@pytest.fixture(scope="module")
+def folder(story: Story, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("report")
     (folder / "log").mkdir()
-    write_tiles_folder(story.grow(), folder / "log")
+    write_tiles_folder(story.world, folder / "log")
+    (folder / "clock").mkdir()
+    (folder / "clock/sitecustomize.py").write_text(f"import time\ntime.time = lambda: {time.time()}\n")
     (folder / "policy").write_bytes(story.world.policy.format())
     (folder / "reply.txt").write_text("We contest this.\n")
     made = glasslog(folder, "--new-keys", "keys", "--json")
@@ -69,9 +83,10 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "bundle.zip",
         "--statement",
         "statement.json",
+        PYTHONPATH=str(folder / "clock"),
     )
     assert done.returncode == 0, done.stderr
-    assert done.stdout.startswith("NOT FLAGGED, but 1 custody rule fails: tuned@1 by ")
+    assert done.stdout.startswith("NOT FLAGGED, but the custody rule compute-mismatch fails: tuned@1 by ")
     return folder
 
 
@@ -97,7 +112,7 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
     assert done.stdout.startswith(
         "This log has forked: two conflicting histories were signed.\ninstitute-0.example (DE), institute-1"
     )
-    assert "\nUNKNOWN: " in done.stdout
+    assert "\nUNKNOWN in a broken log: " in done.stdout
     assert "This copy of the log is broken" in done.stdout
     assert b"other copy" in (folder / "two.json").read_bytes()
     again = glasslog(folder, "--replay", "two.zip", "-o", "again.json")

@@ -84,17 +84,17 @@ def test_a_pin_of_a_claimed_model_changes_no_result(log):
 
 
 @pytest.mark.parametrize(
-    ("quoted", "pinner", "licence", "status"),
+    ("quoted", "pinner", "licence", "result"),
     [
-        (NON_COMMERCIAL, None, "MIT", 3),
-        (NON_COMMERCIAL, None, NON_COMMERCIAL, 0),
-        ("LicenseRef-community", None, "MIT", 0),
-        (None, LAB, "MIT", 3),
-        (None, THIRD_LAB, "MIT", 0),
-        ("MIT", THIRD_LAB, "MIT", 0),
+        (NON_COMMERCIAL, None, "MIT", "INCOMPLETE"),
+        (NON_COMMERCIAL, None, NON_COMMERCIAL, "CONSISTENT"),
+        ("LicenseRef-community", None, "MIT", "CONSISTENT"),
+        (None, LAB, "MIT", "INCOMPLETE"),
+        (None, THIRD_LAB, "MIT", "CONSISTENT"),
+        ("MIT", THIRD_LAB, "MIT", "CONSISTENT"),
     ],
 )
-def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, licence, status):
+def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, licence, result):
     if pinner is not None:
         log.add(pinner, pin("base", card_license=NON_COMMERCIAL))
     log.add(LAB, model("tuned", base_model=(cite_hub("base", quoted),), license=licence))
@@ -102,7 +102,7 @@ def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, lice
     assert (answer.startswith("NOT FLAGGED"), "org/base" in answer) == (True, True)
     outcome = log.run("model", "assess", root("tuned").hex(), "--verbose")
     text = " ".join(outcome.stdout.split())
-    assert outcome.returncode == status
+    assert (outcome.returncode, f"\n{result}: " in outcome.stdout) == (0, True)
     assert f"The model card of {TITLE} declares {quoted or NON_COMMERCIAL}, says {LAB if quoted else pinner}." in text
     assert (f"{pinner} pinned {TITLE}" in text) is (pinner is not None)
 

@@ -24,7 +24,7 @@ from support.waiting import wait_until
 
 NEW_LAB = "lab-se.example"
 LATE_LAB = "lab-2.example"  # it is off during the adoption
-USUAL_STATUS = {"model assess": 3, "monitor": 5}  # the model has no training run, and the monitor has alerts
+USUAL_STATUS = {"monitor": 5}  # it has alerts
 
 
 def load_state(network, name):

@@ -143,7 +143,7 @@ class Reader(ClaimsReader):
 
 @dataclass(frozen=True)
 class Verdict:
-    status: int
+    result: str
     failed: frozenset[str]
     undetermined: frozenset[str]
 
@@ -171,7 +171,7 @@ def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
         frozenset(result.rule.name for result in assessment.judgement.weighing if result.counts[outcome])
         for outcome in (Outcome.FAIL, Outcome.UNABLE)
     )
-    return Verdict(assessment.status, failed, undetermined)
+    return Verdict(assessment.result.value, failed, undetermined)
 
 
 @cache
@@ -181,7 +181,7 @@ def judge_alone(number: int) -> Verdict:
 
 @pytest.mark.parametrize("number", range(len(HONEST)))
 def test_an_honest_claim_stays_consistent_behind_a_whole_hostile_or_copied_history(number: int) -> None:
-    assert judge_alone(number).status == 0
+    assert judge_alone(number).result == "consistent"
     for whole in (list_hostile(), list_statements(tell(number)[0])):
         assert judge(number, [(0, THIRD_PARTIES[0], statement) for statement in whole]) == judge_alone(number)
 
@@ -195,7 +195,7 @@ def test_third_parties_cause_no_failure_and_no_gap(data: st.DataObject) -> None:
     inserted = data.draw(intrusions(story))
     before, after = judge_alone(number), judge(number, inserted)
     assert after.failed == before.failed
-    assert before.status != 0 or after.status == 0
+    assert before.result != "consistent" or after.result == "consistent"
     assert judge(number, [(len(story.steps), author, statement) for _, author, statement in inserted]) == before
 
 
@@ -235,7 +235,13 @@ def summarize(number: int, claims: Claims) -> list[object]:
     story, report = tell(number)[0], tell(number)[1].report
     assessed = [assess(claims, report, root(name)) for name in ("tuned", "base") if name in story.steps]
     found: list[object] = [
-        (each.status, each.lineage.publisher, len(each.lineage.missing), [one.is_answered for one in each.answers])
+        (
+            each.status,
+            each.result,
+            each.lineage.publisher,
+            len(each.lineage.missing),
+            [one.is_answered for one in each.answers],
+        )
         for each in assessed
     ]
     for judgement in (check_claims(claims, report), *(each.judgement for each in assessed)):
@@ -255,7 +261,7 @@ def test_a_thousand_hostile_publishers_change_no_members_verdict() -> None:
     assert claims.store.count_publishers() == (1_000, 1_000)
     assert summarize(1, claims) == summarize(1, collect(1, []))
     accusers = claims.with_examiners([f"p0@{SPONSOR}"])
-    assert assess(accusers, tell(1)[1].report, root("tuned")).status == 1
+    assert assess(accusers, tell(1)[1].report, root("tuned")).result.value == "contradictory"
 
 
 @pytest.mark.extended

@@ -218,9 +218,9 @@ def test_models_that_name_one_another_are_no_training() -> None:
     story.add("b", Step(LAB, model("b", base_model=(names(TENSORS, "a"),))))
     judgement = story.tell()
     assessment = assess(judgement.claims, judgement.report, root("a"))
-    assert ([fact for fact, _ in assessment.lineage.missing], assessment.status) == (
+    assert ([fact for fact, _ in assessment.lineage.missing], assessment.result.value) == (
         ["no run is attested for any of these models"],
-        3,
+        "incomplete",
     )
 
 

@@ -70,12 +70,12 @@ def test_what_the_lab_repeats_itself_is_called_its_own() -> None:
     assert answer.more == (f"Its own author replayed part of the training run: {repeated}",)
 
 
-def test_a_model_whose_training_nobody_knows_does_not_pass() -> None:
+def test_a_model_whose_training_nobody_knows_is_incomplete() -> None:
     """Everything else is stated of it, and fits."""
     judgement = Story().add("wild", Step(LAB, model("wild"))).tell()
     assessment = assess(judgement.claims, judgement.report, root("wild"))
     assert assessment.judgement.consistency is ClaimsVerdict.CONSISTENT
-    assert assessment.status == 3
+    assert assessment.result.value == "incomplete"
     said = f"{LAB} states no training run and no base model for “wild”."
     assert (assessment.answers[DATA].says, assessment.answers[DATA].is_answered) == (said, False)
 

@@ -59,7 +59,7 @@ def base_of(story):
 def test_a_publishers_history_is_assessed_like_a_members() -> None:
     story = by_acme()
     own, members = judge(story), judge(by_acme().hand_over(LAB, *by_acme().steps))
-    assert (own.status, own.lineage.publisher) == (0, ACME)
+    assert (own.result.value, own.lineage.publisher) == ("consistent", ACME)
     assert [r.counts for r in own.judgement.weighing] == [r.counts for r in members.judgement.weighing]
     assert {node.author for node in own.lineage.nodes.values()} == {ACME}
     assert own.to_value()["publishers"][0]["publisher"] == story.publisher(ACME).id.hex()
@@ -79,7 +79,12 @@ def test_a_publisher_that_attests_first_does_not_displace_or_contest_a_member() 
     story.steps = {"theirs": Step(RIVAL, told.model("tuned", license="CC-BY-NC-4.0")), **story.steps}
     whole = story.tell()
     found = assess(whole.claims, whole.report, root("tuned"))
-    assert (found.status, found.lineage.publisher, len(found.lineage.claimants), whole.contested) == (0, LAB, 1, ())
+    assert (found.result.value, found.lineage.publisher, len(found.lineage.claimants), whole.contested) == (
+        "consistent",
+        LAB,
+        1,
+        (),
+    )
     assert [claim.author for claim in found.lineage.unweighed.listed] == [RIVAL]
     assert all(r.outcome is Outcome.PASS for r in found.judgement.results if r.rule.name == "same-tensors-elsewhere")
     for name in (RIVAL, story.publisher(RIVAL).id.hex()):
@@ -94,7 +99,7 @@ def test_a_publishers_replay_counts_only_if_it_is_trusted() -> None:
         return diverged(RelayedStory().drop("finding"), RIVAL)
 
     found = judge(story())
-    assert (found.status, found.answers[4].is_answered) == (0, False)
+    assert (found.result.value, found.answers[4].is_answered) == ("consistent", False)
     assert "outcome diverged" in found.lineage.unweighed.describe()[0]
     assert any(RIVAL in item.what for item in report_story(story(), model=root("tuned")).not_checked)
     trusted = judge(story(), trust=[RIVAL])
@@ -116,7 +121,7 @@ def test_no_sponsor_of_a_publisher_is_an_independent_checker() -> None:
 
 def test_a_member_that_cites_an_envelope_is_bound_by_the_publishers_earlier_terms_only() -> None:
     found = judge(on_acmes_base())
-    assert (found.status, found.lineage.nodes[root("base")].author) == (0, ACME)
+    assert (found.result.value, found.lineage.nodes[root("base")].author) == ("consistent", ACME)
     assert on_acmes_base().tell().consistency is ClaimsVerdict.CONSISTENT
     forbids = {"prohibitions": (Term(action="finetune"),)}
     assert rules(judge(on_acmes_base().change("corpus-terms", **forbids)).judgement, Outcome.FAIL) == {
@@ -124,14 +129,14 @@ def test_a_member_that_cites_an_envelope_is_bound_by_the_publishers_earlier_term
     }
     later = on_acmes_base().copy("later", "corpus-terms", **forbids)
     later.add("replay", Step(ACME, told.replay, members={"outcome": "diverged"}, about=subject(HEAD, "base-run")))
-    assert judge(later).status == 0
+    assert judge(later).result.value == "consistent"
 
 
 def test_a_publishers_attestation_is_not_found_by_digest_or_inner_id() -> None:
     story = on_acmes_base().change("tune-run", parent=names(TENSORS, "base"), datasets=(names(RECORDS, "corpus"),))
     story.change("tuned", base_model=lambda s: (replace(base_of(s), digest={STATEMENT: s.id("base")}),))
     found = judge(story)
-    assert found.status == 3
+    assert found.result.value == "incomplete"
     dangling = next(r for r in found.judgement.results if r.rule.name == "dangling-reference")
     assert ["lacks the id of that envelope" in instance.fact for instance in dangling.kept] == [True] * 4
 
@@ -140,12 +145,12 @@ def test_a_cited_model_that_is_disowned_later_is_marked() -> None:
     found = judge(on_acmes_base().disown(ACME, "base"))
     assert found.lineage.nodes[root("base")].disowned_at is not None
     assert any("denies having signed" in sentence for sentence in found.answers[0].more)
-    assert judge(on_acmes_base().disown(ACME, "base", after="base")).status == 3
+    assert judge(on_acmes_base().disown(ACME, "base", after="base")).result.value == "incomplete"
 
 
 def test_a_disowned_model_and_release_do_not_pass_as_the_publishers() -> None:
     found = judge(by_acme().disown(ACME, "tuned"))
-    assert (found.status, found.lineage.releases, found.lineage.claimants) == (3, [], [])
+    assert (found.result.value, found.lineage.releases, found.lineage.claimants) == ("incomplete", [], [])
     assert "has disowned" in found.answers[0].says
     assert [line.split()[:2] for line in describe_withdrawn(found.lineage)] == [
         ["DISOWNED:", "model"],
@@ -164,7 +169,7 @@ def test_attack_copies_a_statement_and_enters_it_first() -> None:
     story.add("gone", Step(LAB, told.withdrawal_of("copy of tuned")), after="copy of tuned")
     found = judge(story, publisher=ACME)
     assert story.ids["copy of tuned"] == story.id("tuned")
-    assert found.status == 0
+    assert found.result.value == "consistent"
     assert not {story.indices[name] for name in copies} & set(found.lineage.indices)
     late = by_acme().move("bar", after="evaluation").change("evaluation", bar=lambda s: s.ref("copy of bar"))
     late.steps = {"copy of bar": copies["copy of bar"], **late.steps}
@@ -185,7 +190,7 @@ def test_attack_withdraws_the_victims_models(reason: str) -> None:
 
     assert any("withdrew" in sentence for sentence in judge(stolen()).answers[0].more)
     found = judge(stolen().disown(ACME, "theft"))
-    assert (found.status, [release.withdrawal for release in found.lineage.releases]) == (0, [None])
+    assert (found.result.value, [release.withdrawal for release in found.lineage.releases]) == ("consistent", [None])
     assert not any("withdrew" in sentence for sentence in found.answers[0].more)
 
 

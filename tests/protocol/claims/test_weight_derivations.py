@@ -53,7 +53,7 @@ def published() -> Assessment:
 
 def test_fine_tune_of_a_pinned_base_has_no_failure_and_no_gap(published: Assessment) -> None:
     assert list_problems(published.judgement) == {}
-    assert (published.lineage.missing, published.status) == ([], 0)
+    assert (published.lineage.missing, published.result.value) == ([], "consistent")
     assert [note.fact for note in result_of(published.judgement, "parent-mismatch").notes] == [
         "“tune-run” starts from a derivation of its parent: 100 of 1,000 parameters are new or could not be checked"
     ]
@@ -121,14 +121,14 @@ def test_gaps_are_undetermined(edit: Edit, rules: set[str]) -> None:
     edit(story)
     assessment = assess_story(story)
     assert list_problems(assessment.judgement) == dict.fromkeys(rules, UNABLE)
-    assert assessment.status == (3 if rules else 0)
+    assert assessment.result.value == ("incomplete" if rules else "consistent")
     assert bool(assessment.lineage.missing) == bool(rules & {"orphan-weights", "dangling-reference"})
 
 
 def test_pin_by_a_third_party_closes_no_gap() -> None:
     story = make_published().change("tuned", base_model=()).change("tune-run", parent=names(TENSORS, "base"))
     assessment = assess_story(story.add("other", Step(OTHER_LAB, told.model("tuned", base_model=(PIN,)))))
-    assert (len(assessment.lineage.missing), assessment.status) == (1, 3)
+    assert (len(assessment.lineage.missing), assessment.result.value) == (1, "incomplete")
 
 
 def test_two_labs_may_start_from_the_same_first_state() -> None:
@@ -275,7 +275,7 @@ def test_third_party_derivation_changes_no_verdict(start: Any, output: Any, adde
         assessment = assess_story(story)
         judgement = assessment.judgement
         problems = {rule.rule.name: rule.outcome for rule in judgement.weighing if rule.outcome in (FAIL, UNABLE)}
-        return problems, judgement.to_value()["verdicts"], assessment.status
+        return problems, judgement.to_value()["verdicts"], assessment.result, assessment.status
 
     assert judge(added) == judge([])
 
@@ -300,7 +300,7 @@ def test_withdrawing_a_mistake_and_attesting_again_clears_it(case: str) -> None:
     )
     story = correct(make_published(), step, **members)
     assessment = assess_story(story)
-    assert (list_problems(assessment.judgement), assessment.status) == ({}, 0)
+    assert (list_problems(assessment.judgement), assessment.result.value) == ({}, "consistent")
     if case not in ("segment", "first state"):
         [line] = describe_withdrawn(assessment.lineage)
         assert line.endswith(
@@ -334,13 +334,13 @@ def test_only_the_authors_own_withdrawal_as_an_error_counts() -> None:
 def test_withdrawn_model_is_known_and_a_gap_until_it_is_attested_again() -> None:
     story = make_published().add("gone", by_content("tuned", TENSORS, "error"))
     assessment = assess_story(story)
-    assert (assessment.known, assessment.status, assessment.lineage.releases) == (True, 3, [])
+    assert (assessment.known, assessment.result.value, assessment.lineage.releases) == (True, "incomplete", [])
     assert [entry.claim.predicate.NAME for entry in assessment.lineage.withdrawn] == ["model", "release"]
     assert assessment.lineage.missing[0][0].endswith("was withdrawn as an error")
     assert "Reason: error." in assessment.answers[0].more[-1]
     story = make_published().add("gone", by_content("tuned", TENSORS, "error"))
     story.copy("model again", "tuned").copy("release again", "release")
-    assert assess_story(story).status == 0, "the same attestations, logged after the withdrawal"
+    assert assess_story(story).result.value == "consistent", "the same attestations, logged after the withdrawal"
 
 
 @pytest.mark.parametrize("target", ["content", "tuned", "release"])
@@ -363,7 +363,9 @@ def test_run_on_a_withdrawn_dataset(reason: Literal["error", "safety"], is_corre
 
 def test_base_attested_by_mistake_can_be_pinned_instead() -> None:
     story = make_published().add("base", Step(LAB, told.model("base")), after="corpus")
-    assert assess_story(story.add("gone", by_content("base", TENSORS, "error"), after="base")).status == 0
+    assert (
+        assess_story(story.add("gone", by_content("base", TENSORS, "error"), after="base")).result.value == "consistent"
+    )
 
 
 def test_corrected_run_began_before_a_later_withdrawal_of_its_data() -> None:
@@ -410,8 +412,8 @@ def test_withdrawal_escapes_no_replay_finding_or_threshold(rule: str) -> None:
     story = make_published()
     ESCAPES[rule](story)
     assessment = assess_story(story)
-    assert (list_problems(assessment.judgement).get(rule), assessment.status) == (
-        (UNABLE, 3) if rule == "file-drawer" else (FAIL, 1)
+    assert (list_problems(assessment.judgement).get(rule), assessment.result.value) == (
+        (UNABLE, "incomplete") if rule == "file-drawer" else (FAIL, "contradictory")
     )
 
 
@@ -424,12 +426,12 @@ def test_neither_a_later_segment_nor_a_withdrawal_changes_a_replays_coverage(wit
 
 def test_examiner_can_withdraw_its_own_replay() -> None:
     story = with_replay(make_published()).change("replay", outcome="diverged")
-    assert assess_story(withdraw(story, "replay", author=told.EXAMINER)).status == 0
+    assert assess_story(withdraw(story, "replay", author=told.EXAMINER)).result.value == "consistent"
 
 
 def test_mistyped_result_without_a_pre_registered_threshold_can_be_corrected() -> None:
     story = make_published().drop("bar").change("evaluation", value="0.095", passed=False, bar=None)
-    assert assess_story(retry_result(story).change("better", bar=None)).status == 0
+    assert assess_story(retry_result(story).change("better", bar=None)).result.value == "consistent"
 
 
 def test_withdrawn_agreement_still_permits_what_it_permitted() -> None:

@@ -28,10 +28,12 @@ def assess_story(story: Story, name: str, publisher: str | None = None) -> Asses
 def test_conflicting_licences_are_contested_until_a_publisher_is_chosen() -> None:
     judgement = Story().drop("finding").copy("taken", "tuned", license="MIT").by("taken", OTHER_LAB).tell()
     claims, report = judgement.claims.with_examiners([OTHER_LAB]), judgement.report
-    assert assess(judgement.claims, report, root("tuned")).status == 0, "a later claim counts only if it is trusted"
+    assert assess(judgement.claims, report, root("tuned")).result.value == "consistent", (
+        "a later claim counts only if it is trusted"
+    )
     first, chosen = (assess(claims, report, root("tuned"), publisher=name).to_value() for name in (None, LAB))
-    assert (first["result"], first["status"], first["contested"]) == ("contested", 3, True)
-    assert (chosen["result"], chosen["status"], chosen["contested"]) == ("consistent", 0, True)
+    assert (first["result"], first["status"], first["contested"]) == ("contested", 1, True)
+    assert (chosen["result"], chosen["status"], chosen["contested"]) == ("consistent", 1, True)
     assert first["claims"] == chosen["claims"]
     assert (judgement.result, judgement.contested) == (ClaimsResult.CONTESTED, (root("tuned"),))
     with pytest.raises(ProtocolError, match=f"ASSESS-03 .* {LAB}, {OTHER_LAB}"):
@@ -91,7 +93,7 @@ def test_what_a_cited_author_logs_later_changes_nothing() -> None:
         story.by(name, OTHER_LAB)
     story.copy("fork", "base-1", flop="7").add("undo", Step(OTHER_LAB, told.withdrawal_of("base")))
     assessment = assess_story(story, "tuned")
-    assert assessment.status == 0
+    assert assessment.result.value == "consistent"
     assert [found.predicate.reason for found in assessment.lineage.nodes[root("base")].withdrawals] == ["error"]
 
 
@@ -115,7 +117,7 @@ def test_an_ungraded_finding_is_only_quoted() -> None:
     story = Story().change("finding", reference=names(TENSORS, "foreign"))
     assessment = assess_story(story, "tuned")
     (result,) = (result for result in assessment.judgement.results if result.rule.name == "undeclared-derivation")
-    assert (assessment.status, result.kept, assessment.notices) == (0, [], ())
+    assert (assessment.result.value, result.kept, assessment.notices) == ("consistent", [], ())
     assert assessment.headline is not None
     quoted = [point.indices for point in assessment.headline.points if point.section == "parties"]
     assert quoted == [(story.indices["finding"],)]

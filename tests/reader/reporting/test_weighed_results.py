@@ -77,7 +77,7 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
     assert answer.splitlines()[0] == "FLAGGED: outsider"
     assert all(fact in answer for fact in (EXAMINER, "evidence", "watermark", "tuned", "No author"))
     assessed = run_cli("model", "assess", digest, *log, "--verbose")
-    assert assessed.returncode == 3
+    assert assessed.returncode == 1
     assert "UNCLAIMED, and FLAGGED: Evidence of reuse" in assessed.stdout.splitlines()
     options = ["--policy-source", "A letter", "--question", "Was it distilled?", "--model", digest]
     run_cli("log", "report", *log, *options, "-o", tmp_path / "report.html")

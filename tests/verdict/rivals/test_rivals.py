@@ -64,8 +64,10 @@ def test_every_reader_accepts_an_unopposed_model(author, beacon, tmp_path):
     mirror = Mirror(story, tmp_path / "log", has_index=False)
     for reader in (*ASSESS, *VERIFY):
         verdict = mirror.read(reader, Question(story, "alpha")).verdict
-        status = 3 if beacon and reader == "assess --indexed" else 0  # a search cannot rule out an early root
-        assert (verdict["status"], verdict["objections"]) == (status, set()), reader
+        assert (verdict["status"], verdict["objections"]) == (0, set()), reader
+        if reader in ASSESS:
+            is_open = beacon and reader == "assess --indexed"  # a search cannot rule out an early root
+            assert verdict["result"] == ("incomplete" if is_open else "consistent"), reader
 
 
 @pytest.mark.extended
