@@ -93,7 +93,7 @@ def test_a_release_verifies_by_name_or_id_and_never_as_its_sponsors(scene, onlin
         assert [item["author"] for item in model.statements] == [ACME] * len(scene.statements)
     for other in (LAB, "acme", f"acme@{OTHER_LAB}", "0" * 64):
         assert scene.refusal(other, online=online) == ["wrong-publisher"]
-    text = words(scene.run(scene.model, "--publisher", ACME, *(["--log", scene.site] if online else [])))
+    text = words(scene.run(scene.model, "--publisher", ACME, *(["--log", scene.site] if online else ["--offline"])))
     assert f"not a member of the network; sponsored by {LAB} ID {scene.acme.id.hex()}" in text
     assert ("revocation not checked" in text) is not online
     assert scene.run(scene.model).returncode == 2, "nobody is trusted by default"
@@ -104,7 +104,7 @@ def test_an_envelope_after_a_revocation_passes_offline_with_the_caveat_and_fails
     scene.log.add(OTHER_LAB, scene.acme.key_set(keys=[1]))
     released = scene.release()
     scene.write([*scene.proved, *released])
-    offline = scene.run(scene.model, "--publisher", ACME)
+    offline = scene.run(scene.model, "--publisher", ACME, "--offline")
     assert (offline.returncode, "revocation not checked" in words(offline)) == (0, True)
     online = scene.run(scene.model, "--publisher", ACME, "--log", scene.site)
     assert (online.returncode, "does not list the key" in words(online)) == (1, True)

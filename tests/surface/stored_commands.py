@@ -11,7 +11,18 @@ from pathlib import Path
 from support.command_line import Outcome
 from surface import stored_operator
 from surface.stored_operator import LAB_NODE, OPERATOR, run_as_operator
-from surface.stored_user import LOG, MEMBER, MONITOR, POLICY, PUBLISHER, QUESTION, REPLAY, WATERMARK_TEST, StoredUser
+from surface.stored_user import (
+    LOG,
+    MEMBER,
+    MONITOR,
+    OFFLINE,
+    POLICY,
+    PUBLISHER,
+    QUESTION,
+    REPLAY,
+    WATERMARK_TEST,
+    StoredUser,
+)
 
 TRUST = stored_operator.NETWORK_POLICY
 VALIDATOR = "--node network/institute-de.example/config.toml"
@@ -88,17 +99,17 @@ _ON_DETECTION = f"""
     0 help errors EXTRA-01
 """
 _ON_PUBLISHING = f"""
-    0 verify tuned {MEMBER} {POLICY}
+    0 verify tuned {MEMBER} {OFFLINE}
     0 verify tuned {MEMBER} {LOG} --require run --name tuned@1 --license Apache-2.0
-    0 verify tuned {MEMBER} {POLICY} --weights-only
-    1 verify tuned {MEMBER} {POLICY} --require evaluation --require replay --name other --license MIT
-    1 verify tuned --publisher lab-2.example {POLICY}
-    1 verify base --proof tuned/glasslog.proof {MEMBER} {POLICY}
-    1 verify tuned --proof article.txt {MEMBER} {POLICY}
-    2 verify master {MEMBER} {POLICY}
+    0 verify tuned {MEMBER} {OFFLINE} --weights-only
+    1 verify tuned {MEMBER} {OFFLINE} --require evaluation --require replay --name other --license MIT
+    1 verify tuned --publisher lab-2.example {OFFLINE}
+    1 verify base --proof tuned/glasslog.proof {MEMBER} {OFFLINE}
+    1 verify tuned --proof article.txt {MEMBER} {OFFLINE}
+    2 verify master {MEMBER} {OFFLINE}
     1 verify master {MEMBER} {LOG}
     1 verify retired --publisher lab-2.example {LOG}
-    0 verify sponsored --publisher {PUBLISHER} {POLICY}
+    0 verify sponsored --publisher {PUBLISHER} {OFFLINE}
     0 verify sponsored --publisher {PUBLISHER} {LOG}
     0 verify publisher.bundle {POLICY}
     0 verify publisher.bundle {LOG}

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from glasslog.claims.verdict.objections import LEVELS, Code
 from support.command_line import Outcome, run_cli
 from support.waiting import PATIENCE
 from surface.stored import move_ports, unpack_sample
@@ -52,10 +53,26 @@ def ask(folder: Path, command: str) -> Any:
     return run_as_operator(folder, f"{command} --json").json
 
 
+def raise_levels(released: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a released verdict with the level that its objections have today. Only three codes are still warnings."""
+    raised = dict(released)
+    for path, value in released.items():
+        if path.endswith(".level") and value == "warning":
+            code = released[f"{path.removesuffix('.level')}.code"]
+            raised[path] = LEVELS[Code(code)].value
+    return raised
+
+
 def check_verdict(folder: Path, command: str, released: Mapping[str, Any]) -> None:
     """Require every value that the release gave. Today's output may have further ones."""
+    expected = raise_levels(released)
+    raised = [path.removesuffix(".level") for path in released if expected[path] != released[path]]
+    if command.startswith("verify ") and released["exit code"] == 0 and raised:
+        # What the release only warned of now refuses the model, until the reader accepts it.
+        assert describe_verdict(folder, command)["exit code"] == 1, command
+        command += "".join(f" --accept {released[f'{objection}.indices[0]']}" for objection in raised)
     today = describe_verdict(folder, command)
-    assert {path: today.get(path, "absent") for path in released} == released, command
+    assert {path: today.get(path, "absent") for path in expected} == expected, command
 
 
 def describe_verdict(folder: Path, command: str) -> dict[str, Any]:

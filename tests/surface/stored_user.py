@@ -12,6 +12,7 @@ from surface.stored import unpack_stored
 from surface.stored_operator import run_as_operator
 
 POLICY = "--policy ../network/policy"
+OFFLINE = f"--offline {POLICY}"
 LOG = f"--log ../mirror {POLICY}"
 MEMBER = "--publisher lab-1.example"
 PUBLISHER = "acme@institute-de.example"

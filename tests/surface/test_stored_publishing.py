@@ -20,6 +20,7 @@ from surface.stored_commands import run_on_publishing
 from surface.stored_user import (
     LOG,
     MONITOR,
+    OFFLINE,
     POLICY,
     PUBLISHER,
     QUESTION,
@@ -46,7 +47,7 @@ def journal(user: StoredUser) -> Path:
 
 @pytest.mark.parametrize(("model", "publisher", "kind"), PROOFS)
 def test_proof_verifies_the_same_release(user: StoredUser, model: str, publisher: str, kind: str) -> None:
-    release = user.ask(f"verify {model} --publisher {publisher} {POLICY}")["release"]
+    release = user.ask(f"verify {model} --publisher {publisher} {OFFLINE}")["release"]
     assert release.items() >= user.expected[kind].items()
     in_log = user.ask(f"verify {model} --publisher {publisher} {LOG}")["release"]
     assert in_log["attestation"] == release["attestation"]
@@ -56,18 +57,18 @@ def test_proof_verifies_the_same_release(user: StoredUser, model: str, publisher
 def test_proof_refuses_changed_files(user: StoredUser, tmp_path: Path, model: str, publisher: str) -> None:
     download = shutil.copytree(user.folder / model, tmp_path / "download")
     (download / "config.json").write_text("{}")
-    reasons = user.ask(f"verify {download} --publisher {publisher} {POLICY}", status=1)["reasons"]
+    reasons = user.ask(f"verify {download} --publisher {publisher} {OFFLINE}", status=1)["reasons"]
     assert [(reason["code"], reason["file"]) for reason in reasons] == [("file-changed", "config.json")]
 
     weights = download / "model.safetensors"
     weights.write_bytes(weights.read_bytes()[:-2] + b"\x01\x01")
-    (reason,) = user.ask(f"verify {download} --publisher {publisher} {POLICY} --weights-only", status=1)["reasons"]
+    (reason,) = user.ask(f"verify {download} --publisher {publisher} {OFFLINE} --weights-only", status=1)["reasons"]
     assert reason["code"] == "weights-changed"
     assert "layers.1.weight" in reason["fact"], "the proof's tensor list names the changed tensor"
 
 
 def test_proof_has_the_run_and_its_recipe(user: StoredUser) -> None:
-    user.run(f"verify tuned --publisher lab-1.example {POLICY} --require run --made-from outputs/checkpoint-12")
+    user.run(f"verify tuned --publisher lab-1.example {OFFLINE} --require run --made-from outputs/checkpoint-12")
 
 
 def test_recipe_is_the_one_that_the_same_models_give(user: StoredUser) -> None:
@@ -90,7 +91,7 @@ def test_saved_contexts_keep_every_setting(user: StoredUser) -> None:
         assert {setting: shown[setting]["value"] for setting in settings} == settings
 
     # The current context supplies the trust policy.
-    verified = user.ask("verify tuned --publisher lab-1.example", context="")
+    verified = user.ask("verify tuned --publisher lab-1.example --offline", context="")
     assert verified["trust_policy"]["source"] == "context lab"
 
     user.run(f"context add more --log ../mirror {POLICY}")

@@ -17,7 +17,7 @@ from support.waiting import PATIENCE, wait_until
 from surface.stored import find_releases, make_cases, run_network
 from surface.stored_commands import run_commands
 from surface.stored_operator import run_as_operator
-from surface.stored_user import POLICY, PUBLISH, PUBLISHER, StoredUser
+from surface.stored_user import OFFLINE, POLICY, PUBLISH, PUBLISHER, StoredUser
 from surface.test_stored_demo_processes import use_network
 
 SPONSOR = "--node ../network/institute-de.example/config.toml"
@@ -100,7 +100,7 @@ def test_publisher_sends_what_its_journal_kept_and_publishes_more(user: StoredUs
 
     assert "unsent" not in list_names()
     user.run(f"publish sponsored --name sponsored@2 {PUBLISH} --proof second.proof", context="acme")
-    user.run(f"verify sponsored --proof second.proof --publisher {PUBLISHER} --name sponsored@2 {POLICY}")
+    user.run(f"verify sponsored --proof second.proof --publisher {PUBLISHER} --name sponsored@2 {OFFLINE}")
     assert list_names().count("unsent") == 1
     user.run("publisher status", context="acme")
 
@@ -113,7 +113,7 @@ def test_ci_secret_publishes_from_a_new_machine(user: StoredUser, network: testn
     run_as_operator(tmp_path, f"publish {model} --name from-ci@1 {PUBLISH} --proof {proof}", context="ci")
     run_as_operator(tmp_path, "publisher status", context="ci")
     publisher_id = user.expected["publisher"]["publisher_id"]
-    user.run(f"verify sponsored --proof {proof} --publisher {publisher_id} --name from-ci@1 {POLICY}")
+    user.run(f"verify sponsored --proof {proof} --publisher {publisher_id} --name from-ci@1 {OFFLINE}")
 
 
 def test_root_key_adds_a_signing_key(user: StoredUser) -> None:

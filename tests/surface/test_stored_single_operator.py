@@ -36,6 +36,7 @@ RECIPE = "attest model models/exported --made-from models/trained"
 AUDIT = f"audit {MIRROR}"
 # The verdicts are stored under the words that the release was given.
 RESPELLED = {"log mirror check mirror --policy log/policy": f"log mirror check {MIRROR}"}
+RECALLED_OFFLINE = f"verify models/recalled {RELEASED} {POLICY} --offline"
 AUDIT_WITH_FIRST_POLICY = "audit --log mirror --policy first.policy"
 
 
@@ -55,8 +56,15 @@ def verdicts(release: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("command", list(read_results(RELEASES[-1], "verdicts")))
-def test_verdict_is_the_released_one(folder: Path, verdicts: dict[str, Any], command: str) -> None:
+def test_verdict_is_the_released_one(
+    release: str, folder: Path, verdicts: dict[str, Any], command: str, tmp_path: Path
+) -> None:
     released = verdicts[command]
+    if command == RECALLED_OFFLINE:  # the withdrawal now counts on a machine that has seen it, and on no other
+        describe_verdict(folder, f"verify models/recalled {ALLOWLIST}")
+        assert describe_verdict(folder, command)["reasons[0].code"] == "withdrawn"
+        folder = unpack_single_operator(release, tmp_path)
+        shutil.rmtree(tmp_path / "state", ignore_errors=True)
     if command == AUDIT_WITH_FIRST_POLICY:  # it now follows the transition, and gives the current policy's verdict
         policy = {path: value for path, value in released.items() if path.startswith("trust_policy")}
         released = verdicts[AUDIT] | policy

@@ -10,7 +10,16 @@ from typing import Any
 import pytest
 
 from surface.stored import find_releases, make_cases, read_results, unpack_sample
-from surface.stored_operator import ALLOWLIST, ANY_AGE, MIRROR, OPERATOR, POLICY, describe_verdict, run_as_operator
+from surface.stored_operator import (
+    ALLOWLIST,
+    ANY_AGE,
+    MIRROR,
+    OPERATOR,
+    POLICY,
+    describe_verdict,
+    raise_levels,
+    run_as_operator,
+)
 
 Verdicts = dict[str, dict[str, Any]]
 RELEASES = find_releases("team")
@@ -64,7 +73,7 @@ def today(folder: Path) -> Verdicts:
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_verdict_is_the_released_one_unless_it_was_corrected(released: Verdicts, today: Verdicts, command: str) -> None:
-    expected = CORRECTED_VERDICTS.get(command) or released[command] | CORRECTED_REASONS.get(command, {})
+    expected = CORRECTED_VERDICTS.get(command) or raise_levels(released[command]) | CORRECTED_REASONS.get(command, {})
     assert {path: today[command].get(path, "absent") for path in expected} == expected
 
 

@@ -142,7 +142,6 @@ def _find_obstacle(model: Model, options: Mapping[str, Any]) -> str | None:
         "decoding is greedy: pass do_sample=True": not find("do_sample"),
         "decoding is greedy: pass a top_k above 1": find("top_k") == 1,
         "num_return_sequences is above 1: repeat the prompt in a batch": (find("num_return_sequences") or 1) > 1,
-        "a format is prescribed: omit prefix_allowed_tokens_fn": options.get("prefix_allowed_tokens_fn")
-        is not None,
+        "a format is prescribed: omit prefix_allowed_tokens_fn": options.get("prefix_allowed_tokens_fn") is not None,
     }
     return next((reason for reason, applies in obstacles.items() if applies), None)

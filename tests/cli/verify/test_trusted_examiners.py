@@ -84,6 +84,11 @@ class ReplayedLog(MonitoredLog):
     def list_warnings(self, **options):
         return [warning.code for warning in self.verify(**options).warnings]
 
+    def list_refusals(self, **options):
+        with pytest.raises(glasslog.VerificationError) as raised:
+            self.verify(**options)
+        return [reason.code for reason in raised.value.reasons]
+
     def run(self, *words):
         return run_cli(*words, "--log", self.site, "--policy", self.policy)
 
@@ -101,7 +106,7 @@ def log(request, tmp_path):
 def test_verify_counts_a_replay_only_if_its_author_is_named(log):
     for source in ({"log": log.site, "max_age": 10**10}, {"offline": True}):
         assert log.list_warnings(**source) == log.list_warnings(trust=OTHER_LAB, **source) == []
-        assert log.list_warnings(trust=[log.examiner.upper()], **source) == DIVERGED
+        assert log.list_refusals(trust=[log.examiner.upper()], **source) == DIVERGED
 
 
 def test_a_validators_replay_in_a_proof_counts_also_after_the_validators_change(tmp_path):
@@ -123,7 +128,7 @@ def test_a_former_member_can_be_named(tmp_path):
     log = ReplayedLog(tmp_path, THIRD_LAB)
     log.world.change([], [THIRD_LAB])
     log.publish()
-    assert log.list_warnings(log=log.site, max_age=10**10, trust=THIRD_LAB) == DIVERGED
+    assert log.list_refusals(log=log.site, max_age=10**10, trust=THIRD_LAB) == DIVERGED
 
 
 def test_an_allowlist_names_examiners_for_verdicts_and_inventories(log):
@@ -189,7 +194,7 @@ def test_a_monitor_weighs_old_results_again_when_an_examiner_is_named(log):
     def summarize(*options):
         alerts = log.check("--depends-on", log.model, "--allowlist", log.write_allowlist(), *options).alerts
         levels = [(alert["details"].get("objection") or {}).get("level") for alert in alerts]
-        return sorted(alert["kind"] for alert in alerts), "warning" in levels
+        return sorted(alert["kind"] for alert in alerts), "refusal" in levels
 
     assert summarize() == (["allowed", "finding"], False)
     assert summarize("--trust", log.examiner) == (["finding", "refused"], True)
