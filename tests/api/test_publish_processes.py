@@ -105,14 +105,14 @@ def test_download_verifies_and_metadata_is_ignored(download: Path, capsys: pytes
     for name in (".gitattributes", ".git/HEAD", ".cache/huggingface/download/config.json.metadata"):
         (download / name).parent.mkdir(parents=True, exist_ok=True)
         (download / name).write_text("metadata")
-    model = glasslog.verify(download, publisher=LAB, name="sums@1", license=["Apache-2.0", "MIT"])
+    model = glasslog.verify(download, publisher=LAB, name="sums@1", license=["Apache-2.0", "MIT"], offline=True)
     assert (model.path, model.files, model.withdrawals_checked) == (download, 5, False)
     capsys.readouterr()
-    assert run(["verify", "download", "--publisher", LAB, "--json"]) == 0
+    assert run(["verify", "download", "--publisher", LAB, "--offline", "--json"]) == 0
     assert json.loads(capsys.readouterr().out) == json.loads(json.dumps(model.to_dict()))
-    assert run(["verify", "download", "--publisher", LAB]) == 0
+    assert run(["verify", "download", "--publisher", LAB, "--offline"]) == 0
     printed = capsys.readouterr().out
-    assert all(words in printed for words in ("VERIFIED: sums@1", model.as_of, "not checked offline", "context lab"))
+    assert all(words in printed for words in ("VERIFIED offline: sums@1", model.as_of, "not checked", "context lab"))
 
 
 def flip_last_byte(path: Path) -> None:
@@ -208,7 +208,7 @@ def test_damaged_proof_never_verifies_a_changed_model(released: Path, download: 
     (download / "glasslog.proof").write_bytes(data)
     (download / "chat_template.jinja").write_text("{{ massages }}")
     with pytest.raises(glasslog.VerificationError):
-        glasslog.verify(download, publisher=LAB)
+        glasslog.verify(download, publisher=LAB, offline=True)
 
 
 def test_forged_proofs_are_refused(download: Path) -> None:
@@ -299,8 +299,8 @@ def test_withdrawal_is_refused_with_the_log_and_only_the_publishers_counts(netwo
     withdraw(network, *named, "safety", lab=1)
     glasslog.verify(folder, publisher=LAB, log=node_of(network))
     withdraw(network, *named, "safety")
-    assert refusal(folder, log=node_of(network)) == [("withdrawn", None)]
-    assert not glasslog.verify(folder, publisher=LAB).withdrawals_checked
+    assert not glasslog.verify(folder, publisher=LAB, offline=True).withdrawals_checked
+    assert refusal(folder, offline=False) == [("withdrawn", None)]
     with pytest.raises(glasslog.OperatingError, match="PUBLISH-05"):
         glasslog.publish(folder, name=f"withdrawn-{target}@1", license="MIT")
     (folder / "chat_template.jinja").write_text("{{ safe }}")

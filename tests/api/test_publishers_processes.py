@@ -171,7 +171,7 @@ def test_two_commands_admit_a_publisher_under_load_and_every_reader_names_it(net
         acme = User.admitted(tmp_path / "acme", network, "acme").join(network, name, url)
         wait_for_batch()  # the admission did not have to wait for the load to end
         published = acme.publish(save_model(Path("acme-model"), "acme"))
-        offline = reader.run("verify", "acme-model", "--publisher", name, "--policy", network.policy_path).stdout
+        offline = reader.run("verify", "acme-model", "--publisher", name, "--offline", *trust[2:]).stdout
         online = reader.run("verify", "acme-model", "--publisher", name, *trust).stdout
         wait_for_batch()
     with open_lookup(url, network.policy_path) as lookup:

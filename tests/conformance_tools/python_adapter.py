@@ -35,6 +35,8 @@ def answer(procedure, path, *words):
     now = float(options.pop("--time"))
     time.time = lambda: now  # glasslog has no option that sets its clock
     command = ["audit", "--log", path] if procedure == "mirror" else ["verify", path]
+    if procedure == "model":
+        command.append("--offline")
     status, result = run_glasslog([*command, *(word for option in options.items() for word in option)])
     outcome = OUTCOMES[status]
     if procedure == "bundle" and status == 0:

@@ -166,6 +166,7 @@ class Comparison:
     def verify(self, content: bytes, mode: Mode) -> bool:
         if (content, mode) not in self.verdicts:
             options = {"publisher": PUBLISHER, "policy": self.folder / "policy", "offline": True}
+            options["accept"] = "outside-reference"  # only the folder's own files are compared here
             try:
                 glasslog.verify(self.scratch / "model", **options, **dict.fromkeys(mode, True))
             except glasslog.VerificationError:

@@ -97,6 +97,8 @@ def withdraw(network: Network, algorithm: str, digest: str | None, reason: Any, 
 def refusal(
     model: str | Path, status: int = 1, publisher: str = LAB, match: str | None = None, **options: Any
 ) -> list[tuple[str, str | None]]:
+    """Return the reasons of a failed verdict, which is offline unless the options name a log."""
+    options.setdefault("offline", options.get("log") is None)
     with pytest.raises(glasslog.VerificationError, match=match) as raised:
         glasslog.verify(model, publisher=publisher, **options)
     assert raised.value.status == status, raised.value

@@ -83,8 +83,8 @@ def publish_files(scene: Scene, name: str, *options: object, **variables: str) -
 
 
 def test_release_verifies_offline_and_against_the_log(scene):
-    offline = scene.verify(scene.folder / MODEL, GLASSLOG_CONTEXT="none").stdout
-    assert offline.startswith("VERIFIED: embedder@1")
+    offline = scene.verify(scene.folder / MODEL, "--offline", GLASSLOG_CONTEXT="none").stdout
+    assert offline.startswith("VERIFIED offline: embedder@1")
     assert "not checked offline" in offline
     assert "withdrawals  none" in scene.verify(MODEL, "--log", scene.log).stdout
     on_linux = run_cli("verify", MODEL, "--publisher", scene.publisher, "--policy", scene.network.policy_path)

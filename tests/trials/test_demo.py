@@ -286,7 +286,7 @@ def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alo
     assert value["language_models"] == {"replay": "exact", "match": "linked", "refused": "withdrawn", "text": "in"}
     assert len({model["content_root"] for model in models}) == 4
     for model in models:
-        verified = glasslog.verify(model["folder"], publisher=model["publisher"], policy=value["policy"])
+        verified = glasslog.verify(model["folder"], publisher=model["publisher"], policy=value["policy"], offline=True)
         assert verified.release.name == model["name"]
     assert not [*home.iterdir()]
 

@@ -50,7 +50,7 @@ class Readers:
         mirror = "--log", "mirror", "--policy", "policy"
         explorer = prepare_node(), HERE / "drivers/conformance.ts", "withdrawal", "--time", int(time.time())
         return {
-            "verify": self._run("verify", *release, "--policy", "policy"),
+            "verify": self._run("verify", *release, "--offline", "--policy", "policy"),
             "verify --log": self._run("verify", *release, *log),
             "log prove": self._run("log", "prove", next_entry, "--log", url, "-o", f"{model}.proof"),
             "audit": self._run("audit", *log),

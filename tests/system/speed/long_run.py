@@ -95,7 +95,7 @@ def measure(folder, steps, rounds):
     run(long, "lab", "init", LAB, "--folder", "log")
     publishing = run(long, "lab", "publish", "model", "--name", "model@1", "--license", "MIT", "--no-fingerprint")
     verify = ["verify", "model", "--publisher", LAB, "--policy", "log/policy", "--require", "run"]
-    offline = [run(long, f"offline-{number}", *verify) for number in range(rounds)]
+    offline = [run(long, f"offline-{number}", *verify, "--offline") for number in range(rounds)]
     with_log = [run(long, f"online-{number}", *verify, "--log", "log/data") for number in range(rounds)]
     return {
         "code": str(Path(glasslog.__file__).parent),
