@@ -13,6 +13,7 @@ import pytest
 import glasslog
 from glasslog_host.node_address import split_address
 from glasslog_node.config import load_config
+from support.command_line import run_cli
 from support.fingerprint_models import make_model, save
 from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
@@ -88,6 +89,13 @@ def test_only_the_operators_own_store_is_current_while_idle(log, as_operator, mo
     with pytest.raises(glasslog.VerificationError) as raised:
         glasslog.verify(model, publisher=OPERATOR, log=copy / "data")
     assert [reason.code for reason in raised.value.reasons] == ["stale-checkpoint"]
+
+    assert glasslog.assess(model).answer["state"] == "not-flagged"
+    assert glasslog.assess(model, log=copy / "data").answer["state"] == "unknown"
+    asked = ("--policy-source", "our own", "--question", "May we use it?", "--model", model)
+    bundle = log.top / "idle.zip"
+    assert run_cli("log", "report", *asked, "--bundle", bundle, "--json").json["answer"]["state"] == "not-flagged"
+    assert run_cli("log", "report", "--replay", bundle, "--json").json["identical"]
 
 
 def test_a_match_releases_the_store_before_its_finding_is_checked(log):

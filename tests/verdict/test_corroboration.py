@@ -2,6 +2,7 @@
 
 import pytest
 
+from explorer.javascript import ask
 from glasslog.claims.verdict.objections import ACCEPTABLE, LEVELS, Code, Level
 from glasslog.claims.verdict.release_status import release_status
 from support.audit_ledger import LAB, OTHER_LAB
@@ -9,6 +10,10 @@ from verdict.downloads import get_download
 from verdict.log_writer import LogWriter
 from verdict.readers import audit_world
 from verdict.record import MODEL, Admission, Finding, KeySet, Model, Pin, Reference, Release, Withdrawal
+from verdict.rivals import moves as m
+from verdict.rivals.answers import Mirror, Question
+from verdict.rivals.story import Story, Work
+from verdict.rivals.test_named_stories import ALPHA, BETA, KEY, MEASUREMENT, OWNERS, train
 
 OLDER, TUNED, OTHER = (get_download(f"tensors-{number}-plain").listed for number in range(3))
 FIRST, SECOND = "institute-0.example", "institute-1.example"
@@ -111,3 +116,24 @@ def test_only_three_codes_can_be_warnings_and_a_reader_can_accept_them():
     warnings = {code for code, level in LEVELS.items() if level is Level.WARNING}
     assert warnings == {Code.EVIDENCE, Code.REPLAY_DIVERGED, Code.PINS_DISAGREE}
     assert warnings < ACCEPTABLE
+
+
+@pytest.mark.parametrize(("examiners", "level"), [((FIRST,), "warning"), ((FIRST, SECOND), "refusal")])
+@pytest.mark.parametrize("code", ["evidence", "replay-diverged"])
+def test_every_reader_weighs_validators_alike(tmp_path, code, examiners, level):
+    """One validator cannot make the default `verify` fail, and `assess` names it."""
+    if code == "evidence":
+        moves = [KEY, BETA, MEASUREMENT, *(m.Detect(examiner, "beta", "alpha", "linked") for examiner in examiners)]
+    else:
+        moves = [*train("beta"), *(m.Replay(examiner, "beta", "diverged") for examiner in examiners)]
+    story = Story(0, tuple(Work(*each) for each in OWNERS.items()), (ALPHA, *moves))
+    mirror, question = Mirror(story, tmp_path / "log", has_index=False), Question(story, "beta")
+
+    assert mirror.read("verify", question).verdict == {"status": int(level == "refusal"), "objections": {code}}
+    assessed = mirror.read("assess", question)
+    assert (assessed.verdict["status"], assessed.plain["state"]) == (1, "flagged")
+    assert FIRST in assessed.plain["rows"][0]["items"][0]["text"]
+
+    release = mirror.find_last_entry(m.select(story.moves, m.Publish, work="beta")[0])
+    [[reply]] = ask("claims", {"logs": [mirror.opened | {"questions": [("objections", str(release))]}]})["logs"]
+    assert {each["level"] for each in reply["told"]["objections"] if each["code"] == code} == {level}

@@ -81,6 +81,10 @@ class Mirror:
         if story.trust:
             self._options["trust"] = list(story.trust)
 
+    def find_last_entry(self, move):
+        """Return the log index of the last entry that a move made."""
+        return max(index for index, each in self._moves_at.items() if each == move)
+
     @contextmanager
     def _reading(self):
         # Generated logs share an origin and keys, so a reader would take one for a fork of the last that it saw.
