@@ -3,10 +3,11 @@
 import tarfile
 from functools import partial
 
-from conformance_tools.registry import BOUNDED, CASES, REFUSED, UNDATED, UNDETERMINED, VERIFIED, Case, Inputs
+from conformance_tools.registry import BOUNDED, CASES, NOW, REFUSED, UNDATED, UNDETERMINED, VERIFIED, Case, Inputs
 from support.paths import ROOT
 
 COMMITS = {"0.1.0": "0c148d4", "0.2.0": "ee276615", "0.3.0": "c7b202f3", "0.4.0": "669f0611", "0.5.0": "1ad9c754"}
+SOON_AFTER_0_5 = 1_798_750_000  # minutes after that release signed its single-operator mirror
 RULES = {"checkpoint": "VF1.3", "bundle": "VF2.1", "model": "VF3.1", "mirror": "VF4.2", "withdrawal": "VF5.4"}
 
 
@@ -22,13 +23,14 @@ class Archive:
                 if each.isfile() and not each.name.endswith((".mdb", ".html"))
             }
 
-    def add(self, what, procedure, path, outcome, *needs, policy=None, **options):
+    def add(self, what, procedure, path, outcome, *needs, policy=None, time=NOW, **options):
         files = self._select(path, "input") | self._select(policy or self._policy, "policy")
         if procedure == "withdrawal":
             files |= self._select("mirror", "log")
         name = f"released/{self._version}/{procedure}/{what.partition(' ')[2].replace(' ', '-')}"
         description = f"This is {what}, as glasslog {self._version} wrote it."
-        CASES.append(Case(name, RULES[procedure], description, outcome, Inputs(procedure, files, options), needs))
+        inputs = Inputs(procedure, files, options, time)
+        CASES.append(Case(name, RULES[procedure], description, outcome, inputs, needs))
 
     def _select(self, path, target):
         return {
@@ -68,7 +70,7 @@ def add_single_operator(version):
         add("a GGUF model", "model", "models/exported", VERIFIED, "layouts")
         add("a witnessed proof", "model", "models/witnessed", VERIFIED, "witnesses", policy="witnessed.policy")
         add("an unwitnessed proof", "model", "models/current", UNDETERMINED, "witnesses", policy="witnessed.policy")
-        add("a current release", "withdrawal", "models/current", VERIFIED)
+        add("a current release", "withdrawal", "models/current", VERIFIED, time=SOON_AFTER_0_5)
         add("a recalled release", "withdrawal", "models/recalled", REFUSED)
 
 
