@@ -34,7 +34,6 @@ _PROSE_WORDS = frozenset((
     "of", "on", "once", "or", "out", "reads", "so", "that", "the", "to", "weights", "when", "which", "with", "without",
     "your", "already", "takes", "alone", "only",
 ))  # fmt: skip
-_ELSEWHERE = "this needs an option of `glasslog "
 # Settings that only the commands for single attestations have, although other commands read datasets and models too.
 _SPECIALISTS = {
     "attest dataset": (
@@ -56,6 +55,7 @@ _SPECIALISTS = {
     ),
     "attest model": ("--weights", "--main", "--as-files", "--manifest"),
 }
+_SPECIALISTS_FLAGS = ("--header", "--no-header", "--empty", "--as-files")
 
 
 class Interface(Protocol):
@@ -93,15 +93,39 @@ def _keep_clauses(advice: str, interface: Interface) -> str | None:
 
 def choose_advice(advice: str, code: str, interface: Interface) -> str:
     """Return the next step for an error. If the interface lacks its settings, name a command that has them."""
-    if advice.startswith(_ELSEWHERE):  # it was already fitted
-        return advice
     if (fitted := _keep_clauses(advice, interface)) is not None:
         return fitted
     lacking = _spell(advice, interface)[1]
     for command, options in _SPECIALISTS.items():
         if lacking <= set(options):
-            return f"{_ELSEWHERE}{command}`: {advice}"
+            return _refer_to_specialist(advice, command, interface)
     return _keep_clauses(find_next_step(code), interface) or interface.general_advice
+
+
+def _refer_to_specialist(advice: str, command: str, interface: Interface) -> str:
+    """Return advice in which each setting is that of another command, and say how its result gets back here."""
+    elsewhere = _spell(advice, _Specialist(command))[0]
+    if command != "attest dataset":
+        return f"this needs another command: {elsewhere}"
+    if (taken := interface.spell("--dataset", None)) is not None:
+        return f"attest the dataset first: {elsewhere}; then give its attestation with {taken[0]}"
+    return f"convert the data to JSON Lines in UTF-8; or, to attest it as it is, {elsewhere}"
+
+
+class _Specialist:
+    """Another command, which is named with each of its options."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self.general_advice = f"see `glasslog {name} --help`"
+
+    def spell(self, option: str, following: str | None) -> tuple[str, bool] | None:
+        """Return the command with an option, and with its value if it takes one."""
+        if option not in _SPECIALISTS[self._name]:
+            return None
+        if following is None or option in _SPECIALISTS_FLAGS:
+            return f"`glasslog {self._name} {option}`", False
+        return f"`glasslog {self._name} {option} {following}`", True
 
 
 def fit_error(error: OperatingError | ProtocolError) -> None:
@@ -112,6 +136,23 @@ def fit_error(error: OperatingError | ProtocolError) -> None:
     interface = _commands[-1] if _commands else _function.get()
     if interface is not None:
         error.reword(lambda fact: _spell(fact, interface)[0], lambda step: choose_advice(step, error.code, interface))
+
+
+def fit_note(note: str) -> str:
+    """Return a note for the command or the public function that is running, if any.
+
+    A setting that the interface lacks is named with a command that has it. If there is none, its clause is dropped.
+    """
+    interface = _commands[-1] if _commands else _function.get()
+    if interface is None:
+        return note
+    spelled, lacking = _spell(note, interface)
+    if not lacking:
+        return spelled
+    for command, options in _SPECIALISTS.items():
+        if lacking <= set(options):
+            return _spell(spelled, _Specialist(command))[0]
+    return _keep_clauses(note, interface) or note
 
 
 def _split_clauses(advice: str) -> list[tuple[str, str]]:

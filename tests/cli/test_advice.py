@@ -7,19 +7,30 @@ the same bad inputs, and the advice in the source is checked whether or not a te
 import ast
 import re
 import shutil
+from collections import defaultdict
 from contextlib import chdir
+from functools import cache
+from importlib.util import resolve_name
 
 import pytest
 
 import glasslog
 from glasslog.codes import list_families
 from glasslog_cli.command_table import build_tree
+from glasslog_host.advice import CommandInterface, choose_advice, fit_note, running_command
 from glasslog_lab.submission.node_connection import NodeConnection
 from support.command_line import run_cli
 from support.paths import ROOT
 from support.printed_advice import ANY_COMMAND, check_line, list_options
 from support.weights_files import make_given, make_safetensors
 
+OTHER_PROGRAMS = (r"\bcurl", "--input-format")  # texts that begin so are parts of their commands
+ABOUT_OTHER_COMMANDS = (
+    "glasslog_cli.help_topics",
+    "glasslog_cli.help_format",
+    "glasslog_cli.option_parsing",
+    "glasslog_api.verify.files.pinned_weights",  # it says what to ask of the pinner
+)
 MODELS = ("absent", "damaged", "linked", "several", "pointer", "empty", "plain")
 DATASETS = ("absent", "semicolons.csv", "latin.csv", "broken.jsonl", "numbers.csv", "empty.jsonl", "archive.zip")
 MODEL_COMMANDS = (
@@ -157,9 +168,97 @@ def test_every_command_and_option_in_the_source_exists():
     for package in ("node", "protocol/glasslog"):
         texts += [text for path in (ROOT / package).rglob("*.py") for text in list_texts(path)]
     advice = {" ".join(text.split()) for text in texts if " " in text.strip() and ("--" in text or "glasslog " in text)}
-    advice = {text for text in advice if not text.startswith((r"\bcurl", "--input-format"))}  # parts of other commands
+    advice = {text for text in advice if not text.startswith(OTHER_PROGRAMS)}
     assert len(advice) > 500
     assert [(fault, text) for text in sorted(advice) for fault in check_line(text, ANY_COMMAND)] == []
+
+
+def list_commands():
+    return [entry for entry in build_tree().list_descendants() if entry.target]
+
+
+def list_advice(paths):
+    """Return the texts of some modules that have an option and are more than its declaration."""
+    texts = {" ".join(text.split()) for path in paths for text in list_texts(path)}
+    return sorted(text for text in texts if " " in text and "--" in text and not text.startswith(OTHER_PROGRAMS))
+
+
+def make_interface(command):
+    return CommandInterface(command, frozenset(list_options(command)))
+
+
+def list_foreign(step, command):
+    """Return the faults of a step, which may give another command's option only together with that command."""
+    return [(fault, step) for fault in check_line(re.sub(r"`glasslog [^`]*`", "", step), command)]
+
+
+@pytest.mark.extended
+def test_each_codes_next_step_names_only_options_of_the_command_that_prints_it():
+    codes = [(name, code.next_step) for family in list_families().values() for name, code in family.codes.items()]
+    faults = []
+    for entry in list_commands():
+        interface = make_interface(entry.name)
+        for name, step in codes:
+            if "--" in step:
+                faults += list_foreign(choose_advice(step, name, interface), entry.name)
+    assert faults == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("command", ["record", "publish", "pin", "verify", "withdraw", "attest evaluation"])
+def test_the_shared_readers_advice_names_only_options_of_the_command_that_prints_it(command):
+    advice = list_advice((ROOT / "node/glasslog_artifacts").rglob("*.py"))
+    assert len(advice) > 50
+    interface = make_interface(command)
+    assert [
+        fault for text in advice for fault in list_foreign(choose_advice(text, "DATA-18", interface), command)
+    ] == []
+
+
+@pytest.mark.parametrize(
+    "note", ["no file has changed, so none was read; --no-cache reads them", "use --quote none if the quotes are text"]
+)
+def test_a_note_about_a_dataset_names_only_options_that_record_has(note):
+    assert list_foreign(note, "record")
+    with running_command(make_interface("record")):
+        assert list_foreign(fit_note(note), "record") == []
+
+
+@cache
+def list_imports(module):
+    """Return the modules of the command line and the API that a module imports, also inside its functions."""
+    found = set()
+    for node in ast.walk(ast.parse(find_source(module).read_text())):
+        if isinstance(node, ast.ImportFrom) and (node.module or "").startswith(("glasslog_cli", "glasslog_api")):
+            names = [node.module, *(f"{node.module}.{alias.name}" for alias in node.names)]
+            found.update(name for name in names if find_source(name).exists())
+    return found
+
+
+def find_source(module):
+    return ROOT / "node" / f"{module.replace('.', '/')}.py"
+
+
+@pytest.mark.extended
+def test_a_module_advises_only_options_of_the_commands_that_are_nearest_to_it():
+    """Notes and results are not fitted as errors are, so the commands that a module is written for need its options."""
+    distances = defaultdict(dict)
+    for entry in list_commands():
+        first = resolve_name(entry.target.partition(":")[0], "glasslog_cli")
+        modules, distance = {first}, 0
+        while modules:
+            for module in modules:
+                distances[module][entry.name] = distance
+            modules = {each for module in modules for each in list_imports(module) if entry.name not in distances[each]}
+            distance += 1
+    assert len(distances) > 200
+    faults = []
+    for module, by_command in distances.items():
+        nearest = [name for name, distance in by_command.items() if distance <= min(by_command.values()) + 1]
+        options = {option for name in nearest for option in list_options(name)}
+        for text in list_advice([find_source(module)]):
+            faults += [(module, fault, text) for fault in check_line(text, nearest[0], options)]
+    assert [fault for fault in faults if fault[0] not in ABOUT_OTHER_COMMANDS] == []
 
 
 @pytest.mark.parametrize(

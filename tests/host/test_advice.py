@@ -25,7 +25,10 @@ def function(*, log: str | None = None, partial: bool = False, cache: bool = Tru
         ("rename '--weird; name' and ./--other", None),
         (
             "use --separator ';'",
-            "this needs an option of `glasslog attest dataset`: use --separator ';'",
+            (
+                "convert the data to JSON Lines in UTF-8; or, to attest it as it is, "
+                "use `glasslog attest dataset --separator ';'`"
+            ),
         ),
     ],
 )

@@ -263,7 +263,7 @@ def count(
                     "OVERLAP-07", fact, "save it as UTF-8, or name its encoding, as in --format lines --encoding cp1252"
                 )
             fact = f"none of the {seen} n-grams in {sample} can be in this index, which keeps one in {one_in}"
-            step = f"take a sample of {10 * one_in} words or more, or an index with a lower --one-in"
+            step = f"take a sample of {10 * one_in} words or more, or lower `glasslog attest dataset --one-in`"
             refuse("OVERLAP-07", fact, step)
         present = sum(isinstance(opened.prove(number, blinding), Inclusion) for number in numbers)
         root, without_text = opened.root, found.reader.without_text

@@ -100,7 +100,11 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     with RecordsIndex(location) as opened:
         keys = opened.normal if normal else opened.exact
         if keys is None:
-            refuse("DATA-26", f"{location} has no normal forms", "attest the dataset again without --no-normal")
+            refuse(
+                "DATA-26",
+                f"{location} has no normal forms",
+                "attest the dataset again, with `glasslog attest dataset --normal`",
+            )
         if opened.about is not None:
             query = replace(query, fields=opened.about.normal_fields)
         key = secret or find_default_secret(location)
