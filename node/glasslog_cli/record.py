@@ -125,10 +125,10 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     """Record every optimizer step of a PyTorch training run, without changing its code.
 
     The hashes go into a local journal, from which `glasslog publish` and `glasslog attest run` publish. A program that
-    trains several models gets one run for each. If nothing was recorded, a warning says why. A private kit beside
+    trains several models gets one run for each. If nothing was recorded, it says why. A private kit beside
     the journal has the command and its source files, for `glasslog replay`.
 
-    The exit status is that of the training command.
+    The exit status is that of the training command, or 3 if that succeeded and the run has no journal.
     """
     options = _choose_pace(context, {"level": level, "every": every, "seconds": seconds}, budget, gather=gather)
     options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter), "publish_loss": publish_loss}

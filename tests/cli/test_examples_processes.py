@@ -141,7 +141,10 @@ class Scenario:
             save(Path(name, "model.safetensors"), make_model(seed))
         save(Path("suspect.safetensors"), make_model(3, first=make_model(2)))
         Path("case").mkdir()
-        Path("train.py").write_text('"""A stand-in: the tests with PyTorch record real training."""\n')
+        Path("train.py").write_text(  # a stand-in: the tests with PyTorch record real training
+            "from glasslog_lab.recorder import Recorder\n"
+            "with Recorder('stand-in').begin(bytes(32)) as recorder:\n    recorder.step(bytes(range(32)))\n"
+        )
         Path("served.jsonl").write_text('{"prompt": "Hello", "answer": "Hi"}\n')
         Path("contract.pdf").write_bytes(b"%PDF")
         self.values["$DIGEST"] = sha256(b"%PDF").hexdigest()

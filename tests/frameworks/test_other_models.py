@@ -138,13 +138,13 @@ def make_model(size: int = 8) -> Any:
     return transformers.LlamaForCausalLM(transformers.LlamaConfig(vocab_size=24, **sizes))
 
 
-def record(folder: Path, *words: str) -> str:
+def record(folder: Path, *words: str, status: int = 0) -> str:
     environment = {**os.environ, "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1", "XDG_CACHE_HOME": str(folder / "cache")}
     command = [sys.executable, "-m", "glasslog_cli", "record", *words]
     done = subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, timeout=3 * PATIENCE, check=False
     )
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == status, done.stderr
     return done.stderr
 
 
@@ -202,7 +202,7 @@ def test_a_model_that_is_written_again_after_the_run_is_known_to_have_changed(la
 
 def test_a_job_that_loads_a_model_and_takes_no_step_is_told_how_to_attest_its_data(lab: Path) -> None:
     script = "from safetensors.torch import load_file; load_file('teacher/model.safetensors')"
-    messages = record(lab, "--", sys.executable, "-c", script)
+    messages = record(lab, "--name", "generation", "--", sys.executable, "-c", script, status=3)
     assert f" attest dataset DATA --generated-by {lab / 'teacher'}`" in messages
 
 

@@ -27,16 +27,15 @@ def test_the_suggestion_has_all_that_publish_needs(tmp_path, monkeypatch, capfd,
     note("recorded", str(tmp_path / "glasslog-records"))
     note("committed")
     note("output", str(tmp_path / folders[0]))
-    report(notes, ["python"], tmp_path, orderly=True)
+    report(notes, ["python"], tmp_path, has_journal=True)
     assert capfd.readouterr().err.endswith(f" publish {expected}\n")
 
 
-def test_a_python_that_starts_after_the_report_causes_no_second_one(notes, tmp_path, capfd):
-    report(notes, ["python"], tmp_path, orderly=True)
+def test_a_python_that_starts_after_the_report_leaves_no_notes(notes, tmp_path, capfd):
+    report(notes, ["python"], tmp_path, has_journal=True)
     assert "The recorded steps are kept" in capfd.readouterr().err
     note("python")
-    report(notes, ["python"], tmp_path, orderly=False)
-    assert capfd.readouterr().err == ""
+    assert not notes.exists()
 
 
 @pytest.fixture
@@ -67,7 +66,7 @@ def test_the_suggestion_names_the_saved_model_and_nothing_else(tmp_path, notes, 
     note("committed")
     note("output", str(tmp_path / output))
     note_run(tmp_path / "glasslog-records" / "run.journal", is_finished=True)
-    report(notes, ["python"], tmp_path, orderly=True)
+    report(notes, ["python"], tmp_path, has_journal=True)
     assert capfd.readouterr().err.endswith(f" publish {expected} --name NAME@VERSION --license SPDX\n")
 
 
@@ -77,7 +76,7 @@ def test_a_run_without_its_final_weights_is_not_suggested(tmp_path, monkeypatch,
     monkeypatch.setenv(NOTES, str(notes))
     with Recorder(tmp_path / "glasslog-records", level=0).begin() as recorder:
         recorder.step(params)
-    report(notes, ["python"], tmp_path, orderly=True)
+    report(notes, ["python"], tmp_path, has_journal=True)
     assert capfd.readouterr().err.endswith(ending)
 
 
@@ -86,7 +85,7 @@ def test_an_interrupted_training_is_not_followed_by_the_advice_to_publish(tmp_pa
     if exception:
         note("exception", exception)
         note_run(tmp_path / "glasslog-records" / "run.journal", is_finished=True)
-    report(notes, ["sh"], tmp_path, orderly=bool(exception))
+    report(notes, ["sh"], tmp_path, has_journal=True)
     printed = capfd.readouterr().err
     assert cause in printed
     assert "run the same command again" in printed

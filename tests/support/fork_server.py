@@ -25,8 +25,7 @@ from importlib import import_module
 from pathlib import Path
 
 from fork_client import DECLINED, FORWARDED_SIGNALS, describe_process
-
-from glasslog_host.process_descriptors import open_pidfd
+from process_descriptors import open_pidfd
 
 # Nothing here may start a thread, or read a variable that tests change, while it is imported. That excludes
 # huggingface_hub and pyarrow.

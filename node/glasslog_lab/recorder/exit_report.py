@@ -1,22 +1,21 @@
 """Print the final message of ``glasslog record``: the next step, or why nothing was recorded (C13).
 
-The command replaces ``record``, and may train in any of its child processes. So each process leaves notes, small files
-in one folder, and only one reports: the command itself when Python exits normally, otherwise a detached watcher.
+The command may train in any of its child processes. So each process leaves notes, small files in one folder, which
+``record`` reads when the command has ended.
 """
 
 from __future__ import annotations
 
 import os
-import select
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from itertools import count
 from pathlib import Path
-from typing import Any, Literal
+from typing import Literal
 
 from glasslog_artifacts.files.file_roles import find_checkpoint
 from glasslog_host.shell_commands import format_command
@@ -36,6 +35,7 @@ _NEXT_FOR_NO_STEP = (
 
 Note = Literal[
     "command",
+    "orderly",
     "python",
     "torch",
     "model",
@@ -55,7 +55,7 @@ def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
     if folder := os.environ.get(NOTES):
         with suppress(OSError):
             # The script may have emptied its output folder. But a helper, such as multiprocessing's resource tracker,
-            # can start after the report has removed the folder, and must not cause a second report.
+            # can start after the report has removed the folder, and must not leave a new one.
             if kind != "python":
                 Path(folder).mkdir(parents=True, exist_ok=True)
             with Path(folder, kind).open("wb" if replace else "xb") as file:
@@ -89,68 +89,29 @@ def open_notes(folder: Path) -> Path:
         return Path(tempfile.mkdtemp(prefix="glasslog-notes-"))
 
 
-def take_notes(notes: Path) -> dict[str, str] | None:
-    """Return the exit-report notes and remove them; None if another process already took them."""
-    try:
-        found = {path.name: os.fsdecode(path.read_bytes()) for path in notes.iterdir()}
-    except OSError:
-        return None
+def take_notes(notes: Path) -> dict[str, str]:
+    """Return the exit-report notes, and remove them."""
+    found = dict[str, str]()
+    with suppress(OSError):  # the script may have emptied its output folder
+        for path in notes.iterdir():
+            found[path.name] = os.fsdecode(path.read_bytes())
     shutil.rmtree(notes, ignore_errors=True)
     return found
 
 
-def report(notes: Path, command: Sequence[str], started_in: Path, *, orderly: bool) -> None:
-    """Print the recording's outcome, once. ``orderly`` means that the command was Python and ran its exit handlers."""
+def report(notes: Path, command: Sequence[str], started_in: Path, *, has_journal: bool) -> bool:
+    """Print the recording's outcome, and return whether the run is recorded, by this job or by an earlier one."""
     found = take_notes(notes)
-    if found is None:
-        return
+    # The journal that an unrecorded framework gets says only that there may have been training.
+    is_requeued = has_journal and found.keys().isdisjoint(["framework", "fault"])
     if "recorded" in found:
         text = _describe_interruption(found) or _describe_next_step(found, started_in)
     else:
-        cause, next_step = _find_cause(found, command, orderly=orderly)
+        cause, next_step = _find_cause(found, command)
         text = f"{_RULE}\nRECORD-13 WARNING: glasslog recorded nothing: {cause}.\nNext: {next_step}.\n{_RULE}"
     with suppress(OSError):
         os.write(2, os.fsencode(f"{text}\n"))
-
-
-def watch(notes: Path, command: Sequence[str]) -> None:
-    """Start a detached watcher that prints the outcome after this process exits, and gets none of its signals."""
-    try:
-        descriptor, wait = _prepare_wait(os.getpid())
-    except OSError:  # Linux before 5.3: only a Python command reports
-        return
-    if child := os.fork():
-        with suppress(ChildProcessError):  # SIGCHLD is ignored
-            os.waitpid(child, 0)
-        os.close(descriptor)
-        return
-    try:
-        os.setsid()
-        if not os.fork():
-            for other in map(int, os.listdir("/dev/fd")):  # noqa: PTH208  the names are numbers
-                if other not in (2, descriptor):
-                    with suppress(OSError):
-                        os.close(other)
-            wait()
-            report(notes, command, Path.cwd(), orderly=False)
-    finally:
-        os._exit(0)
-
-
-def _prepare_wait(pid: int) -> tuple[int, Callable[[], object]]:
-    """Return a descriptor to keep open, and a function that blocks until the process has ended."""
-    if not hasattr(select, "kqueue"):
-        from glasslog_host.process_descriptors import open_pidfd  # the training process does not need ctypes
-
-        descriptor = open_pidfd(pid)
-        return descriptor, lambda: select.select([descriptor], [], [])
-    bsd: Any = select
-
-    def wait() -> None:  # a kernel queue is not inherited, so the watcher makes its own
-        with suppress(ProcessLookupError):
-            bsd.kqueue().control([bsd.kevent(pid, bsd.KQ_FILTER_PROC, bsd.KQ_EV_ADD, bsd.KQ_NOTE_EXIT)], 1)
-
-    return os.open(os.devnull, os.O_RDONLY), wait
+    return "recorded" in found or is_requeued
 
 
 def _describe_interruption(found: Mapping[str, str]) -> str:
@@ -238,7 +199,7 @@ def _has_project_licence(started_in: Path) -> bool:
     return False
 
 
-def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bool) -> tuple[str, str]:
+def _find_cause(found: Mapping[str, str], command: Sequence[str]) -> tuple[str, str]:
     """Return the most specific known reason why nothing was recorded, and the next step."""
     if "fault" in found:
         return f"the recorder failed ({found['fault']})", "correct that, and record the training again"
@@ -249,7 +210,7 @@ def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bo
     if "exception" in found:
         cause = f"Python ended with {found['exception']} before the first optimizer step"
         return cause, "correct the error shown above, and record the training again"
-    if "command" in found and not orderly:
+    if "command" in found and "orderly" not in found:
         cause = "the command was killed, crashed or skipped Python's exit handlers before the first optimizer step"
         return cause, "check its exit status, and record the training again"
     if "framework" in found:

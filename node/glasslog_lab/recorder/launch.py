@@ -1,6 +1,6 @@
 """Run an unmodified training command under the recorder, for ``glasslog record`` (specs/protocol/custody.md, C9, C13).
 
-The command replaces this process, so it keeps its own exit status and signals. Each Python that it starts loads
+The command is a child process, and gets the signals of this one. Each Python that it starts loads
 ``injected/sitecustomize.py``, which attaches the recorder when torch is imported.
 """
 
@@ -10,6 +10,7 @@ import atexit
 import errno
 import json
 import os
+import re
 import shutil
 import sys
 import threading
@@ -28,13 +29,14 @@ from glasslog_lab.recorder._job_failure import watch_exit_status
 from glasslog_lab.recorder._kit_capture import KitCapture, describe_launch
 from glasslog_lab.recorder._pytorch.loaded_weights import LOADERS, PRETRAINED, LoadedWeights
 from glasslog_lab.recorder.artifact_locations import RunInputs
-from glasslog_lab.recorder.exit_report import NOTES, note, open_notes, report, take_notes, watch
+from glasslog_lab.recorder.exit_report import NOTES, note, open_notes, report, take_notes
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder.torch import Attached
 
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
+EXIT_UNRECORDED = 3
 _RECORDER_PACKAGES = "glasslog", "glasslog_lab", "glasslog_kernel", "blake3"  # glasslog's others are beside these
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
 _SAVERS = (
@@ -50,31 +52,42 @@ _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 
 def launch(command: Sequence[str], options: Mapping[str, Any], undeclared: Sequence[str] = ()) -> NoReturn:
-    """Exec ``command`` with recording enabled; raise RECORD-06 if it cannot be run.
+    """Run ``command`` with recording enabled, and exit as it does; raise RECORD-06 if it cannot be run.
 
     ``options`` are ``folder``, ``inputs``, ``resume_with`` and those of ``torch.attach``. ``undeclared`` are the facts,
     ``source`` and ``license``, that a publication will still need about the datasets.
     """
-    notes = open_notes(Path(options["folder"]))
-    inputs = RunInputs.from_value(options["inputs"], Path(options["folder"]))
+    from glasslog_lab.recorder.supervision import exit_like, supervise  # the training process does not need it
+
+    folder = Path(options["folder"])
+    notes = open_notes(folder)
+    inputs = RunInputs.from_value(options["inputs"], folder)
     base = None if inputs.base is None else inputs.base.location
     described = describe_launch(command, base, [at.location for at in inputs.datasets])
     with suppress(OSError):  # each process then warns that it has no kit
         (notes / "launch").write_text(described)  # it may be too long for a variable
         (notes / "undeclared").write_text(" ".join(undeclared))
-    started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
+    started = {"process": _name_process(os.getpid()), "program": command[0], "cwd": str(Path.cwd())}
     environment = {**launch_environment(os.environ, {**options, "launch": started}), NOTES: str(notes)}
     if len(environment[OPTIONS]) > _VARIABLE_BYTES_MAX:  # as with hundreds of datasets
         from glasslog_host.files.output_files import write_output
 
         write_output(notes / "options", environment[OPTIONS].encode())
         environment[OPTIONS] = json.dumps({"file": str(notes / "options")})
-    watch(notes, command)
     try:
-        os.execvpe(command[0], list(command), environment)  # noqa: S606  the user's command
+        status = supervise(command, environment)
     except OSError as error:
         take_notes(notes)
         raise _cannot_run(command, error.strerror) from error
+    has_journal = _has_journal(folder, options.get("shared_name", "run"))
+    is_recorded = report(notes, command, Path(started["cwd"]), has_journal=has_journal)
+    exit_like(EXIT_UNRECORDED if status == 0 and not is_recorded else status)
+
+
+def _has_journal(folder: Path, name: str) -> bool:
+    """Return whether a run has a journal, perhaps that of a later stage or of another rank."""
+    pattern = re.compile(rf"{re.escape(name)}(-rank\d+)?(-\d+)?")
+    return any(pattern.fullmatch(path.stem) for path in folder.glob("*.journal"))
 
 
 def check_command(command: Sequence[str]) -> None:
@@ -88,8 +101,8 @@ def _cannot_run(command: Sequence[str], reason: str | None) -> OperatingError:
     return OperatingError("RECORD-06", f"{command[0]} cannot be run: {reason}", "check the command's name")
 
 
-def _name_process() -> str:
-    return f"{os.uname().nodename} {os.getpid()}"
+def _name_process(pid: int) -> str:
+    return f"{os.uname().nodename} {pid}"
 
 
 def launch_environment(environment: Mapping[str, str], options: Mapping[str, Any]) -> dict[str, str]:
@@ -125,9 +138,11 @@ def install() -> None:
     if "file" in options:
         options = json.loads(Path(options["file"]).read_bytes())
     note("python")
-    if options.get("launch", {}).get("process") == _name_process():
+    is_command = options.get("launch", {}).get("process") == _name_process(os.getppid())
+    if is_command:
         note("command")
-    atexit.register(_at_exit, options, os.getpid())  # registered first, so it runs after the runs are closed
+    # This is registered first, so it runs after the runs are closed.
+    atexit.register(_at_exit, options, os.getpid(), is_command=is_command)
     watch_exit_status()
     sys.meta_path.insert(0, imports)
     attached: list[Attached] = []
@@ -172,16 +187,14 @@ def _watch_saver(attached: Sequence[Attached], module: ModuleType) -> None:
     watch_saver(module, lambda: [hooks.forms for hooks in attached])
 
 
-def _at_exit(options: Mapping[str, Any], owner: int) -> None:
+def _at_exit(options: Mapping[str, Any], owner: int, *, is_command: bool) -> None:
     if os.getpid() != owner:
         return
     _declare_others(options)
-    launched = options.get("launch", {})
-    is_command = launched.get("process") == _name_process()
     if (error := getattr(sys, "last_value", None)) is not None:
         note("exception", type(error).__name__, replace=not is_command)  # a launcher only repeats its child's failure
-    if is_command and NOTES in os.environ:
-        report(Path(os.environ[NOTES]), [launched["program"]], Path(launched["cwd"]), orderly=True)
+    if is_command:
+        note("orderly")
 
 
 def _declare_others(options: Mapping[str, Any]) -> None:

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
 
@@ -39,6 +40,13 @@ from glasslog_lab.recorder import Recorder
 with Recorder("own records").begin(bytes(32)) as recorder:
     recorder.step(bytes(range(32)))
 """
+COUNT_SIGNALS = """
+import signal, time
+for number in signal.SIGUSR1, signal.SIGUSR2:
+    signal.signal(number, lambda received, _: print(signal.Signals(received).name))
+print("ready")
+time.sleep(9999)
+"""
 FAILING_CALL = """
 import errno, fcntl, os
 def fail(*arguments, **options):
@@ -59,16 +67,16 @@ def record(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     ("command", "status", "cause"),
     [
-        (f"{PYTHON} -c 'raise SystemExit(3)'", 3, "no Python process that loaded the recorder imported torch"),
-        (f"{PYTHON} -W ignore -uI -c pass", 0, "python -I does not load the recorder"),
-        (f"{PYTHON} -S -c pass", 0, "python -S does not load the recorder"),
+        (f"{PYTHON} -c 'raise SystemExit(4)'", 4, "no Python process that loaded the recorder imported torch"),
+        (f"{PYTHON} -W ignore -uI -c pass", 3, "python -I does not load the recorder"),
+        (f"{PYTHON} -S -c pass", 3, "python -S does not load the recorder"),
         ("sh -c 'exit 5'", 5, "'sh' ended before any Python process had loaded the recorder"),
         (f"{PYTHON} -c 1/0", 1, "Python ended with ZeroDivisionError"),
         (f"{PYTHON} -c 'import os; os.kill(os.getpid(), 9)'", -signal.SIGKILL, "the command was killed"),
     ],
     ids=["no torch", "-I", "-S", "no Python", "exception", "killed"],
 )
-def test_a_command_that_records_nothing_gets_one_warning_and_keeps_its_status(
+def test_a_command_that_records_nothing_gets_one_warning_and_does_not_succeed(
     tmp_path: Path, command: str, status: int, cause: str
 ) -> None:
     done = record(tmp_path, "--", *shlex.split(command))
@@ -107,7 +115,7 @@ def test_a_folder_that_cannot_have_a_journal_is_refused_before_the_command_start
 def test_each_rank_can_start_its_own_record_on_one_new_folder(tmp_path: Path) -> None:
     with ThreadPoolExecutor() as pool:
         ranks = list(pool.map(lambda rank: record(tmp_path, "--", "touch", f"rank-{rank}"), range(3)))
-    assert [done.returncode for done in ranks] == [0, 0, 0]
+    assert [done.returncode for done in ranks] == [3, 3, 3]
     assert not any((tmp_path / "glasslog-records").iterdir())
 
 
@@ -139,24 +147,53 @@ def test_the_suggestion_asks_for_what_is_not_declared_about_a_dataset(tmp_path: 
     assert done.stderr.endswith(f" {options} --run 'own records'\n")
 
 
-def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_path: Path) -> None:
-    program = (
-        "import os, time\ntry: os.wait()\nexcept ChildProcessError: print(os.getpid(), flush=True); time.sleep(99)"
-    )
-    with subprocess.Popen(
-        [*RECORD, "--", sys.executable, "-c", program],
-        cwd=tmp_path,
-        text=True,
-        start_new_session=True,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-    ) as process:
-        assert process.stdout is not None
-        assert int(process.stdout.readline()) == process.pid
-        os.killpg(process.pid, signal.SIGTERM)
-        _, errors = process.communicate(timeout=PATIENCE)
-    assert process.returncode == -signal.SIGTERM
+def test_a_requeued_job_with_nothing_left_to_do_succeeds(tmp_path: Path) -> None:
+    with Recorder(tmp_path / "glasslog-records", "run").begin(bytes(32)) as recorder:
+        recorder.step(bytes(range(32)))
+    assert record(tmp_path, "--", "true").returncode == 0
+    assert record(tmp_path, "--name", "ru", "--", "true").returncode == 3
+
+
+@contextmanager
+def start_counting_signals(folder: Path) -> Iterator[subprocess.Popen[str]]:
+    """Yield a `record` whose command prints each SIGUSR1 and SIGUSR2 that it gets."""
+    command = [*RECORD, "--", sys.executable, "-uc", COUNT_SIGNALS]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, cwd=folder, text=True, start_new_session=True, **pipes) as process:
+        try:
+            assert process.stdout.readline() == "ready\n"
+            yield process
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("send", [os.kill, os.killpg], ids=["to record", "to the job"])
+def test_the_command_gets_each_signal_once(tmp_path: Path, send) -> None:
+    with start_counting_signals(tmp_path) as process:
+        send(process.pid, signal.SIGUSR1)
+        assert process.stdout.readline() == "SIGUSR1\n"
+        process.send_signal(signal.SIGUSR2)  # a repetition of the first signal would come before this one
+        assert process.stdout.readline() == "SIGUSR2\n"
+        send(process.pid, signal.SIGTERM)
+        rest, errors = process.communicate(timeout=PATIENCE)
+    assert (process.returncode, rest) == (-signal.SIGTERM, "")
     assert "the command was killed" in errors
+
+
+def test_the_command_does_not_outlive_a_record_that_is_killed(tmp_path: Path) -> None:
+    with start_counting_signals(tmp_path) as process:
+        process.kill()
+        assert process.communicate(timeout=PATIENCE)[0] == "", "the pipe closes only when the command has ended"
+
+
+def test_a_table_that_needs_an_option_is_attested_first_as_the_next_step_says(tmp_path: Path) -> None:
+    (tmp_path / "numbers.csv").write_text("1,2\n3,4\n")
+    refused = run_cli("record", "--data", "numbers.csv", "--", "true", cwd=tmp_path).stderr
+    assert "`glasslog attest dataset --no-header`" in refused
+    assert "then give its attestation with --dataset" in refused
+    run_cli("attest", "dataset", "numbers.csv", "--no-header", "--source", "other", "-o", "data.json", cwd=tmp_path)
+    assert record(tmp_path, "--dataset", "data.json", "--", sys.executable, "-c", TRAIN).returncode == 0
 
 
 def test_inputs_are_hashed_first_and_a_dataset_can_be_attested_after_it_changed(tmp_path: Path) -> None:
@@ -285,7 +322,7 @@ def test_inputs_that_are_too_long_for_a_variable_reach_the_command(tmp_path: Pat
         capture_output=True,
         text=True,
         timeout=PATIENCE,
-        check=True,
+        check=False,
     )
     assert "no Python process that loaded the recorder imported torch" in done.stderr
     assert "RECORD-05" not in done.stderr

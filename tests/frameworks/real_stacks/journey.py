@@ -81,8 +81,6 @@ def run_job(folder, command, *, is_killed=False):
             assert process.wait(PATIENCE) == 0, output.read_text()
     finally:
         kill_with_descendants(process)
-    # After a kill, a detached process of `record` takes its notes and prints the final report.
-    wait_until(lambda: not any(folder.glob("glasslog-records/.notes-*")))
     return Job(output.read_text())
 
 

@@ -118,7 +118,10 @@ def test_a_python_that_cannot_record_says_why_before_the_script_starts_and_at_th
         (find_site(python) / "old.pth").write_text("import sys; sys.version_info = (3, 14, 4)")
         expected = "is Python 3.14, and the recorder needs 3.15 or later"
     record = [sys.executable, "-m", "glasslog_cli", "record", "--", *command]
-    done = subprocess.run(record, cwd=tmp_path, env=plain, capture_output=True, text=True, timeout=PATIENCE, check=True)
+    done = subprocess.run(
+        record, cwd=tmp_path, env=plain, capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
+    assert done.returncode == 3
     before, _, after = done.stderr.partition("trained\n")
     assert before.startswith("RECORD-05 not recording: ")
     assert expected in before
