@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+import re
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
+from glob import escape
+from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -48,6 +52,7 @@ from glasslog_artifacts.datasets.index.index_file import (
     find_answerable_index,
     find_work_folder,
     keep_manifest,
+    list_leftovers,
     list_ngram_indexes,
 )
 from glasslog_artifacts.datasets.index.index_location import (
@@ -58,13 +63,16 @@ from glasslog_artifacts.datasets.index.index_location import (
     find_local_name,
     locate_index,
 )
-from glasslog_artifacts.datasets.index.stored_destination import check_destination
+from glasslog_artifacts.datasets.index.kept_index import KeptIndex, OtherIndexError
+from glasslog_artifacts.datasets.index.stored_destination import check_destination, choose_default_secret
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.file_listing import reduced_gc
 from glasslog_artifacts.files.locations import Location, as_location, is_url
 from glasslog_host.advice import python_interface
-from glasslog_host.errors import as_operating, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.native_extension import describe_native_extension
 from glasslog_host.shell_commands import format_command
 
@@ -73,6 +81,7 @@ if TYPE_CHECKING:
     from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker, IndexSummary
 
 _MANY_RECORDS, _MANY_BYTES = 100_000, 256 << 20  # from either on, Python alone takes several seconds longer
+_is_submitted_by_caller = ContextVar("is_submitted_by_caller", default=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,7 +184,8 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
 ) -> DatasetAttestation:
     """Attest a dataset: its records, its files and what you declare about it.
 
-    Writes an index, and a secret unless one exists. Only ``node`` or ``spool`` submits it, never the environment.
+    Writes an index, and a secret unless one exists; a dry run leaves no file. An index with another root is never
+    replaced. Only ``node`` or ``spool`` submits the attestation, never the environment.
 
     Args:
         dataset: A file, a folder, ``hf://datasets/ORG/NAME[@REVISION]`` or an object-store URL.
@@ -211,7 +221,8 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     places = make_sources(log, policy, node, token_file, spool, notes)
     submitter = Submitter(places, wait, as_is, dry_run, waive)
     facts, croissant, secret, case = map(optional_path, (facts, croissant, secret, case))
-    with translate_errors(), reduced_gc():
+    with translate_errors(), reduced_gc(), ExitStack() as stack:
+        is_preview = dry_run and not _is_submitted_by_caller.get()
         _check_outputs(submitter, secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap, answerable=answerable)
         declared = _declare(
@@ -249,8 +260,19 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
                 cache=cache,
                 on_progress=on_progress,
                 on_note=notes,
+                scratch=stack.enter_context(temporary_folder(options and options.tmp)) if is_preview else None,
             )
-        return _finish(indexed, declared, description, secret, submitter, notes)
+        return _finish(indexed, declared, description, secret, submitter, notes, is_preview=is_preview)
+
+
+@contextmanager
+def submitting_later() -> Generator[None]:
+    """Let a dry run of ``attest_dataset`` keep its files, because the caller submits the attestation itself."""
+    token = _is_submitted_by_caller.set(True)
+    try:
+        yield
+    finally:
+        _is_submitted_by_caller.reset(token)
 
 
 def _finish(
@@ -260,11 +282,17 @@ def _finish(
     secret: Path | None,
     submitter: Submitter,
     notes: NoteCollector,
+    *,
+    is_preview: bool,
 ) -> DatasetAttestation:
     """Build and submit the attestation. ``description`` has a Croissant file's fields and the remarks on them."""
     described, remarks = description
     _suggest_generator(declared, notes)
-    _finish_index(indexed, remarks, secret, notes)
+    _note_reading(indexed.measured, remarks, notes)
+    if not is_preview:
+        _finish_index(indexed, secret, notes)
+    elif indexed.secret is not None and not indexed.secret.exists():
+        notes("a dry run keeps no secret, so the roots of the real attestation will differ from these")
     ngram_facts = None if indexed.overlap is None else indexed.overlap.describe()
     statement = build_statement(indexed.measured, declared, described, ngram_facts)
     receipt = submitter.submit(statement)
@@ -294,8 +322,13 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     cache: bool = True,
     on_progress: OnProgress | None = None,
     on_note: OnNote | None = None,
+    replaces: bool = False,
+    scratch: Path | None = None,
 ) -> IndexedDataset:
     """Read a dataset and write its index, as ``attest_dataset`` does with the same arguments, but attest nothing.
+
+    Only with ``replaces`` may the index replace one with other roots. With ``scratch``, every file is written into
+    that folder, and the result names the files that would have been written.
 
     Raises:
         OperatingError: DATA-nn, FILE-nn, CLUSTER-nn.
@@ -303,39 +336,124 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     if dataset is None:
         refuse("DATA-34", "no dataset is given", "give its file or folder, or --from-index")
     location = as_location(dataset, "dataset")
-    is_local = not is_url(location.text)
-    index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
-    secret = None if plain else secret or find_default_secret(index)
-    if isinstance(index, StoreUrl):  # before a new secret is written, so that a refusal leaves none behind
-        existing = open_blinding(secret) if secret is not None and secret.exists() else None
-        check_destination(index, location, existing)
     means = ExecutionOptions(
         jobs=jobs,
-        scheduler=scheduler,
-        cache=Cache(find_cache_folder()) if cache else None,
+        scheduler=scheduler if scratch is None else None,  # its workers cannot see the scratch folder
+        cache=Cache(find_cache_folder()) if cache and scratch is None else None,
         on_steps=on_progress or ignore_progress,
         report=on_note or ignore_note,
     )
-    # A stored index can always be resumed, and only with the same secret.
-    created = [] if isinstance(index, StoreUrl) else [file for file in (secret, index) if file and not file.exists()]
-    blinding = None if secret is None else open_blinding(secret, create=True)
-    local = find_local_name(index)
-    apart = [
-        Path(file) for file in (f"{local}.files", secret, *exclude, *list_ngram_indexes(local)) if file is not None
-    ]
-    with _removing_on_failure(created, local):
-        maker = None if ngrams is None else ngrams.prepare(location, index, blinding, options or ReadOptions())
-        measured = measure_dataset(
-            location,
-            index,
-            options=options,
-            blinding=blinding,
-            croissant=croissant,
-            apart=apart,
-            sequences=maker,
-            execution=means,
-        )
-    return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
+    apart = [*map(Path, exclude)]
+    indexer = _Indexer(location, options or ReadOptions(), croissant, ngrams, means, apart, replaces, scratch)
+    if isinstance(index, StoreUrl) and secret is None and not plain:
+        secret = choose_default_secret(index)
+    if index is not None:
+        return indexer.write(index, None if plain else secret or find_default_secret(index))
+    return indexer.write_by_default_name(secret, plain=plain)
+
+
+@dataclass(frozen=True, slots=True)
+class _Indexer:
+    """The arguments of ``index_dataset`` that do not depend on the index's name. ``apart`` is no part of the data."""
+
+    location: Location
+    options: ReadOptions
+    croissant: Croissant | None
+    ngrams: _OverlapPlan | None
+    means: ExecutionOptions
+    apart: Sequence[Path]
+    replaces: bool
+    scratch: Path | None
+
+    def write_by_default_name(self, secret: Path | None, *, plain: bool) -> IndexedDataset:
+        """Write the index that this dataset already has here, or else the first free one of its name.
+
+        So a repeated command gives the same root, and other data gets an index and a secret of its own.
+        """
+        text = self.location.text
+        name = self.location.name if is_url(text) else Path(text).resolve().name
+        existing = _list_default_indexes(name)
+        free = next(index for index in _name_default_indexes(name) if index not in existing)
+        indexer = replace(self, apart=[*self.apart, *(file for each in existing for file in _list_own_files(each))])
+        same_root: Path | None = None
+        for index in existing:
+            own_secret = None if plain else secret or find_default_secret(index)
+            if not _was_built_with(index, own_secret):
+                continue
+            try:
+                return indexer.write(index, own_secret)
+            except OtherIndexError as error:
+                if error.has_same_root:
+                    same_root = own_secret
+        if existing:
+            self.means.report(f"{existing[0]} was made from other data or with other options, so the index is {free}")
+        if plain or secret is not None:
+            return indexer.write(free, secret)
+        return indexer.write(free, find_default_secret(free), same_root)
+
+    def write(self, index: IndexLocation, secret: Path | None, copied_secret: Path | None = None) -> IndexedDataset:
+        """Write an index. A new ``secret`` is a copy of ``copied_secret``, so that the same records keep their root."""
+        kept = KeptIndex.read(index) if isinstance(index, Path) and not self.replaces else None
+        if isinstance(index, StoreUrl):  # before a new secret is written, so that a refusal leaves none behind
+            existing = open_blinding(secret) if secret is not None and secret.exists() else None
+            check_destination(index, self.location, existing)
+        if kept is not None and self.ngrams is not None:
+            kept = replace(kept, has_other_ngrams=self.ngrams.differs_from(kept))
+        apart = [*self.apart, *_list_own_files(find_local_name(index)), *filter(None, [secret])]
+        written, used_secret = index, secret
+        if self.scratch is not None:
+            written = self.scratch / "index"
+            if secret is not None and not secret.exists():
+                used_secret = self.scratch / "secret"
+        # A stored index can always be resumed, and only with the same secret.
+        created = list[Path]()
+        if isinstance(written, Path):
+            created = [file for file in (used_secret, written) if file is not None and not file.exists()]
+        with _removing_on_failure(created, find_local_name(written)):
+            if copied_secret is not None and used_secret in created and used_secret is not None:
+                write_atomically(used_secret, copied_secret.read_bytes(), mode=0o600, replace=False)
+            blinding = None if used_secret is None else open_blinding(used_secret, create=True)
+            maker = None if self.ngrams is None else self.ngrams.prepare(self.location, written, blinding, self.options)
+            measured = measure_dataset(
+                self.location,
+                written,
+                options=self.options,
+                blinding=blinding,
+                croissant=self.croissant,
+                apart=apart,
+                sequences=maker,
+                execution=self.means,
+                kept=kept,
+            )
+        return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
+
+
+def _name_default_indexes(name: str) -> Iterator[Path]:
+    yield Path(f"{name}.records")
+    yield from (Path(f"{name}-{number}.records") for number in count(2))
+
+
+def _list_default_indexes(name: str) -> list[Path]:
+    """Return the indexes in the current folder that datasets of this name have got, oldest first."""
+    pattern = re.compile(rf"{re.escape(name)}(-[0-9]+)?\.records")
+    found = [path for path in Path().glob(f"{escape(name)}*.records") if pattern.fullmatch(path.name)]
+    return sorted(found, key=lambda path: (len(path.name), path.name))
+
+
+def _list_own_files(index: Path) -> list[Path]:
+    """Return an index and the files beside it."""
+    beside = [add_suffix(index, ".files"), find_default_secret(index), *list_ngram_indexes(index)]
+    return [index, *beside, *list_leftovers(index)]
+
+
+def _was_built_with(index: Path, secret: Path | None) -> bool:
+    """Return False if an index has another secret or none, so that no data gives its root."""
+    kept = KeptIndex.read(index)
+    if kept is None:
+        return True  # it is damaged, and is built again
+    if secret is None or kept.exact.keys_root is None:
+        return secret is None and kept.exact.keys_root is None
+    return secret.exists() and open_blinding(secret).keys_root() == kept.exact.keys_root
 
 
 def _check_outputs(submitter: Submitter, secret: Path | None, *, plain: bool) -> None:
@@ -382,9 +500,8 @@ class _OverlapPlan:
         from glasslog_lab.detection.overlap.challenge_sampling import find_owner
 
         case, path = self.case, location.path or Path(location.name)
-        place = add_suffix(index, ".overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
         return IndexMaker(
-            find_answerable_index(index) if self.answerable else place,
+            self._locate(index),
             self.epoch,
             self.one_in,
             blinding,
@@ -392,6 +509,21 @@ class _OverlapPlan:
             options.reading,
             answerable=self.answerable,
         )
+
+    def differs_from(self, kept: KeptIndex) -> bool:
+        """Return whether an index already has an n-gram index of this kind, which keeps other n-grams."""
+        from glasslog_artifacts.datasets.ngrams.ngram_index import OverlapIndex
+
+        try:
+            with OverlapIndex(self._locate(kept.path)) as opened:
+                return opened.records_root == kept.exact.records and opened.one_in != self.one_in
+        except OperatingError:
+            return False  # there is none, or it is damaged
+
+    def _locate[AnyLocation: IndexLocation](self, index: AnyLocation) -> AnyLocation:
+        if self.answerable:
+            return find_answerable_index(index)
+        return add_suffix(index, ".overlap" + ("" if self.case is None else f"-{self.epoch.hex()[:8]}"))
 
 
 def plan_answerable(one_in: int) -> _OverlapPlan:
@@ -441,9 +573,7 @@ def _plan_overlap(
     return _OverlapPlan(one_in, drawn.value, case)
 
 
-def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret: Path | None, note: OnNote) -> None:
-    """Write the file manifest if one is needed, and report what was read, what to keep and what comes next."""
-    measured = indexed.measured
+def _note_reading(measured: DatasetMeasurement, remarks: Sequence[str], note: OnNote) -> None:
     records, files = count_of(measured.records, "record"), count_of(len(measured.files), "file")
     note(f"{records}, {measured.distinct:,} of them distinct, in {files}")
     checks = [f"{file.name}: {file.checked}" + (f" ({file.why})" if file.why else "") for file in measured.declared]
@@ -451,6 +581,11 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
         note(line)
     if measured.records >= _MANY_RECORDS or sum(file.size for file in measured.files) >= _MANY_BYTES:
         note(f"the native extension, which hashes faster, is {describe_native_extension()}")
+
+
+def _finish_index(indexed: IndexedDataset, named_secret: Path | None, note: OnNote) -> None:
+    """Write the file manifest if one is needed, and report what to keep and what comes next."""
+    measured = indexed.measured
     if needs_manifest(measured):
         manifest = add_suffix(find_local_name(indexed.index), ".files")
         keep_manifest(manifest, measured.manifest, measured.files, indexed.blinding)

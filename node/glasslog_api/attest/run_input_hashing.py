@@ -18,6 +18,7 @@ from glasslog_api.model_argument_resolution import report_reading
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.locations import Location, Where, is_url, resolve
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
+from glasslog_host.advice import fit_note
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, make_private_folder
 from glasslog_host.files.locks import hold_lock
@@ -116,7 +117,12 @@ def index_input(where: Where, records: Path, on_progress: OnProgress, on_note: O
     try:
         with hold_lock(folder / "lock", wait=True):  # several machines may share the folder
             indexed = index_dataset(
-                location, index=folder / "latest.records", secret=secret, on_progress=on_progress, on_note=on_note
+                location,
+                index=folder / "latest.records",
+                secret=secret,
+                on_progress=on_progress,
+                on_note=lambda line: on_note(fit_note(line)),
+                replaces=True,
             )
             index = (
                 folder / f"{indexed.records_root.hex()[:16]}.records"
@@ -126,7 +132,7 @@ def index_input(where: Where, records: Path, on_progress: OnProgress, on_note: O
     except OSError as error:
         raise cannot_write(folder, error) from error
     for line in indexed.measured.notes:
-        on_note(line)
+        on_note(fit_note(line))
     shown, count = location.pin.url if location.pin else location.text, indexed.measured.records
     on_note(f"dataset {shown}: {count:,} record{'s' * (count != 1)}, records root {indexed.records_root.hex()[:16]}")
     return DatasetInput(name, indexed.records_root, index, secret)

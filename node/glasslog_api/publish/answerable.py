@@ -11,6 +11,7 @@ from glasslog_api.attest.dataset import index_dataset, plan_answerable
 from glasslog_artifacts.datasets.attestation import build_statement
 from glasslog_artifacts.datasets.facts import MEASURED, Facts
 from glasslog_artifacts.datasets.index.index_file import IndexMetadata, RecordsIndex, find_answerable_index
+from glasslog_artifacts.datasets.index.kept_index import OtherIndexError
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.datasets.text_lookup import TEXT_FIELD
 from glasslog_host.errors import OperatingError
@@ -66,6 +67,8 @@ def add_answerable_index(
             on_progress=on_progress,
             options=ReadOptions(reading=about.reading, normal_fields=_choose_text_field(about)),
         )
+    except OtherIndexError as error:
+        raise _describe_change(dataset) from error
     except OperatingError as error:
         if error.code == "OVERLAP-07":
             on_note(f"{about.name} is not made answerable: {error.fact}.")
@@ -76,12 +79,18 @@ def add_answerable_index(
         for path in discarded:
             path.unlink(missing_ok=True)
     if indexed.records_root != dataset.root or indexed.overlap is None:
-        fact = f"{dataset.location} changed after the run was recorded, so its passages cannot be indexed"
-        raise OperatingError("PUBLISH-07", fact, f"restore it as it was during training, {_LEAVE_OUT}")
+        for path in (find_answerable_index(index), index):  # they are of the changed data, which nothing attests
+            path.unlink(missing_ok=True)
+        raise _describe_change(dataset)
     step = f"To answer a question, run `glasslog dataset prove --question FILE` in {index.absolute().parents[2]}."
     on_note(f"{about.name} would be answerable." if dry_run else f"{about.name} is answerable. {step}")
     facts = {name: value for name, value in predicate.items() if name not in MEASURED}
     return build_statement(indexed.measured, facts, overlap=indexed.overlap.describe())
+
+
+def _describe_change(dataset: DatasetInput) -> OperatingError:
+    fact = f"{dataset.location} changed after the run was recorded, so its passages cannot be indexed"
+    return OperatingError("PUBLISH-07", fact, f"restore it as it was during training, {_LEAVE_OUT}")
 
 
 def _read_metadata(dataset: DatasetInput) -> IndexMetadata | None:

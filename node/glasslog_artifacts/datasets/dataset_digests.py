@@ -36,6 +36,7 @@ from glasslog_artifacts.datasets.index.index_file import (
     write_index,
 )
 from glasslog_artifacts.datasets.index.index_location import IndexLocation, StoreUrl, add_suffix
+from glasslog_artifacts.datasets.index.kept_index import KeptIndex
 from glasslog_artifacts.datasets.index.key_proofs import RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter
 from glasslog_artifacts.datasets.index.stored_destination import suggest_index_url
@@ -219,12 +220,14 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     on_records: OnRecords | None = None,
     sequences: NgramConsumer | None = None,
     execution: ExecutionOptions | None = None,
+    kept: KeptIndex | None = None,
 ) -> DatasetMeasurement:
     """Read a dataset and write its index, resuming an interrupted identical call (D25, D37).
 
     ``croissant`` selects the files next to it and declares digests to check. Files in ``apart``, such as the secret,
     are excluded from the dataset. ``on_records`` gets all records in batches; they are then read in this thread, from
-    the start, and the index must be a file. Check an index's URL with ``check_destination`` first.
+    the start, and the index must be a file. Check an index's URL with ``check_destination`` first. The new index must
+    have all the roots of ``kept``.
 
     Raises:
         OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
@@ -254,9 +257,12 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
             return _describe(known, _check_declared(croissant, known.files, {}), croissant)
         last.prepare()
     from glasslog_artifacts.datasets.execution.resume import open_work_folder
+    from glasslog_artifacts.datasets.execution.scheduler import find_sizes
     from glasslog_artifacts.datasets.readers.format_detection import plan  # imported late: a cache hit needs no reader
 
     planned = plan(files if isinstance(files, list) else name_sources(files), options, croissant, notes)
+    if kept is not None:
+        kept.check_size(sum(find_sizes(planned)))
     opened = _open_pass(job, planned, execution, on_records, None if last is None else last.list_sizes(planned))
     with opened as reader, open_work_folder(index, job, planned, execution.report) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
@@ -273,6 +279,8 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
         with work.write_index() as file:
             keys = work.keys[0], work.keys[1] if options.normal else None
             exact, normal = write_index(file, writer, *keys, about, found.files, order=options.order)
+            if kept is not None:
+                kept.check_roots(exact, normal, found.files)
         if sequences is not None:
             sequences.take(exact.records, work.keys[2], found, writer)
         notes.merge(found.notes)

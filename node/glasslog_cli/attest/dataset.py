@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -31,7 +32,7 @@ IndexFile = Annotated[
     typer.Option(
         metavar="PATH|URL",
         help="Where to write the index, from which proofs are made later: a file, or an object store's URL. Default: "
-        "./NAME.records.",
+        "./NAME.records, or ./NAME-2.records if that is of other data.",
     ),
 ]
 FromIndex = Annotated[
@@ -155,7 +156,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
         if not overlap:
             refuse("DATA-34", "--between and --institute apply only to an n-gram index", "add --overlap")
         fetch_case(CaseRequest.read(case, between, institute, log=log, policy=policy, node=to.node), with_index=False)
-    with show_stages() as on_progress:
+    with show_stages() as on_progress, nullcontext() if to.show_public else dataset.submitting_later():
         attested = dataset.attest_dataset(
             path,
             source=source,

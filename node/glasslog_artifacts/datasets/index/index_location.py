@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -125,7 +126,15 @@ def find_local_name(index: IndexLocation) -> Path:
 
 def find_default_secret(index: IndexLocation) -> Path:
     """Return the file of an index's secret. It is never in an object store."""
+    if isinstance(index, StoreUrl) and (own := name_own_secret(index)).exists():
+        return own
     return add_suffix(find_local_name(index), ".secret")
+
+
+def name_own_secret(index: StoreUrl) -> Path:
+    """Return the file for a stored index's secret, if another index of the same name has the usual one."""
+    path = str(index).partition("://")[2]  # one store can have several schemes
+    return Path(f"{index.name}-{sha256(os.fsencode(path)).hexdigest()[:8]}.secret")
 
 
 def read_range(location: IndexLocation, offset: int, size: int) -> bytes:

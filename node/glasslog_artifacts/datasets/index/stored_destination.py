@@ -9,7 +9,14 @@ from urllib.parse import urlsplit
 
 from glasslog.records import Blinding
 from glasslog_artifacts.datasets.index.index_file import find_answerable_index
-from glasslog_artifacts.datasets.index.index_location import StoreUrl, exists, read_range
+from glasslog_artifacts.datasets.index.index_location import (
+    StoreUrl,
+    add_suffix,
+    exists,
+    find_default_secret,
+    name_own_secret,
+    read_range,
+)
 from glasslog_artifacts.datasets.index.stored_index import (
     FAMILY,
     NGRAMS_HEAD,
@@ -43,6 +50,18 @@ def check_destination(index: StoreUrl, dataset: Location, blinding: Blinding | N
         fact = f"{index} already exists, and is not an index that was built in the store"
         refuse("FILE-10", fact, "name another --index, or delete that object")
     check_secret(index, blinding)
+
+
+def choose_default_secret(index: StoreUrl) -> Path:
+    """Return the file for a stored index's secret. One that exists before the index is begun belongs to another.
+
+    Raises:
+        OperatingError: LOCATION-nn.
+    """
+    secret = find_default_secret(index)
+    if secret.exists() and not exists(index) and not add_suffix(index, ".groups").is_folder():
+        return name_own_secret(index)
+    return secret
 
 
 def suggest_index_url(dataset: Location) -> str:
