@@ -31,14 +31,15 @@ def test_an_entry_has_one_date_in_every_command_now_and_later(shared_network: te
     statement.write_text(json.dumps(ask("attest", "model", weights)))
     config = shared_network.labs[0].config_path
 
-    def submit() -> int:
-        return int(ask("log", "submit", statement, "--wait", "--json", "--node", config)["runs"][0]["index"])
+    def submit(number: int) -> int:
+        options = "--key", f"one-date-{number}", "--wait", "--json", "--node", config
+        return int(ask("log", "submit", statement, *options)["runs"][0]["index"])
 
-    index = submit()
+    index = submit(0)
     first = list_dates(shared_network, weights, index, tmp_path / "first")
     assert len(set(first.values())) == 1, first
-    for _ in range(3):
-        submit()
+    for number in range(1, 4):
+        submit(number)
     assert list_dates(shared_network, weights, index, tmp_path / "later") == first
 
 

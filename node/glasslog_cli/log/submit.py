@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
@@ -39,7 +40,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     token_file: TokenOption = None,
     key: Annotated[
         str | None,
-        typer.Option(help="An idempotency key: repeating the command with the same key submits nothing twice."),
+        typer.Option(help="An idempotency key: the node accepts each key once. Default: the digest of the batch."),
     ] = None,
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until the attestations are in a published checkpoint.")
@@ -50,7 +51,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     show_public: DryRun = False,
     author: AuthorName = None,
 ) -> None:
-    """Submit attestations (in-toto statements) to your node, from a file or a spool folder."""
+    """Submit attestations (in-toto statements) to your node, from a file or a spool folder.
+
+    Running the command again logs nothing twice.
+    """
     config, url = split_location(node_location)
     with as_operating():
         waivers = read_waivers(waive)
@@ -72,17 +76,16 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         submit_spool(Path(file), target, wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
-    if key is None and Path(file).name.startswith(f"{(digest := sha256(body).hexdigest())}."):
-        key = digest  # a spool's file, of which the node may already have logged a part
     if not as_is:
         _check_withdrawals(body, media_type, config or url, waivers)
     if url is not None and token_file is None and resolve_publisher(url) is not None:
         _submit_as_publisher(url, _pack(body, media_type, key, waivers, as_is=as_is), wait=wait, json=json)
         return
     with connect_to_submit(config, url, token_file, body) as node:
+        sent = _Batch(body, media_type, key) if key is not None else _key_by_digest(body, media_type)
         if not as_is:
-            _check_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
-        answer = _send(node, body, media_type, key, format_query(waivers, as_is=as_is), wait=wait)
+            _check_unless_known(body, media_type, file, waivers, lambda: _is_known(node, sent.key))
+        answer = _send(node, sent, format_query(waivers, as_is=as_is), wait=wait)
     submission = answer["submission"]
     if json:
         print_json(answer)
@@ -102,12 +105,26 @@ def _warn_of_subfolders(spool: Path) -> None:
         print_error(f"Warning: {path} is not sent, because it is in a subfolder. Move it into {spool} to send it.")
 
 
-def _send(node: NodeClient, body: bytes, media_type: str, key: str | None, query: str, *, wait: bool) -> dict[str, Any]:
-    """Submit a body. If the node may have it after a failure, say how to repeat the command safely."""
+class _Batch(NamedTuple):
+    body: bytes
+    media_type: str
+    key: str
+
+
+def _key_by_digest(body: bytes, media_type: str) -> _Batch:
+    """Return a batch in the form and under the key that `attest --node` and the Python client give it."""
+    if "json" in media_type:
+        with suppress(RequestError):  # the node says what is malformed
+            body, media_type = b"".join(list_items(body, media_type)), CBOR
+    return _Batch(body, media_type, sha256(body).hexdigest())
+
+
+def _send(node: NodeClient, batch: _Batch, query: str, *, wait: bool) -> dict[str, Any]:
+    """Submit a batch. If the node may have it after a failure, say that repeating the command is safe."""
     try:
-        answer = node.submit(body, media_type, key, query)
+        answer = node.submit(batch.body, batch.media_type, batch.key, query)
     except UnacknowledgedError as error:
-        _advise_key(error, error.key)
+        _advise_repeat(error)
         raise
     if not wait:
         return answer
@@ -115,13 +132,12 @@ def _send(node: NodeClient, body: bytes, media_type: str, key: str | None, query
         return {**answer, **node.wait_published(answer["submission"])}
     except ClientError as error:
         if error.code != "HTTP-10":  # a node that does not know the key cannot recognise a repetition
-            _advise_key(error, answer["submission"])
+            _advise_repeat(error)
         raise
 
 
-def _advise_key(error: ClientError, key: str) -> None:
-    again = f"repeat this command only with --key {key} and the same input, so that nothing is logged twice"
-    error.reword(lambda fact: fact, lambda step: f"{step}; {again}")
+def _advise_repeat(error: ClientError) -> None:
+    error.reword(lambda fact: fact, lambda step: f"{step}; running the same command again logs nothing twice")
 
 
 def _pack(body: bytes, media_type: str, key: str | None, waivers: frozenset[str], *, as_is: bool) -> Waiting:

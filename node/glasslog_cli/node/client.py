@@ -79,8 +79,8 @@ class NodeClient(SubmissionClient):
         send = partial(self.request, path, body, headers)
         return _repeat_if_broken_off(send) if again else send()
 
-    def submit(self, body: bytes, media_type: str, key: str | None = None, query: str = "") -> dict[str, Any]:
-        """Submit a body, and return the node's acknowledgement. Without a ``key``, a random one makes retries safe.
+    def submit(self, body: bytes, media_type: str, key: str, query: str = "") -> dict[str, Any]:
+        """Submit a body, and return the node's acknowledgement. The idempotency ``key`` makes retries safe.
 
         Once a request may have reached the node, it is repeated through an outage, so that the user learns its fate.
 
@@ -88,7 +88,6 @@ class NodeClient(SubmissionClient):
             UnacknowledgedError: a request may have reached the node, and no acknowledgement came back.
             ClientError: the node refused the body, or could not be reached.
         """
-        name = _make_key() if key is None else key
         may_have_arrived = False
 
         def find_patience(error: ClientError) -> float:
@@ -101,10 +100,10 @@ class NodeClient(SubmissionClient):
             return _WRONG_ADDRESS_SECONDS if 0 < error.status < 500 else self._outage_seconds
 
         try:
-            return keep_trying(lambda _failures: self.post_submission(body, media_type, name, query), find_patience)
+            return keep_trying(lambda _failures: self.post_submission(body, media_type, key, query), find_patience)
         except ClientError as error:
             if may_have_arrived and (is_interruption(error) or error.status in (401, 403, 500)):
-                raise UnacknowledgedError(error, name) from error
+                raise UnacknowledgedError(error, key) from error
             raise
 
     def _exchange(
@@ -172,13 +171,6 @@ def _repeat_if_broken_off(send: Callable[[], HttpResponse]) -> HttpResponse:
         if not isinstance(error.__cause__, BrokenOffError):
             raise
     return send()
-
-
-def _make_key() -> str:
-    """Return a random idempotency key. It starts with a letter, because a key must not be only digits."""
-    import secrets  # lazy: it loads OpenSSL, which help does not need
-
-    return secrets.choice("abcdef") + secrets.token_hex(16)[1:]
 
 
 def _is_unsent(error: ClientError) -> bool:

@@ -122,12 +122,12 @@ def test_lost_responses_neither_fail_a_command_nor_double_its_input(node, fault,
 
 @pytest.mark.journey
 @pytest.mark.parametrize("method", ["POST", "GET"])
-def test_a_command_that_gives_up_names_the_key_that_makes_its_repeat_safe(node, method, test_label, monkeypatch):
+def test_a_command_that_gives_up_can_be_repeated_as_it_is(node, method, test_label, monkeypatch):
     monkeypatch.setattr("glasslog_cli.node.client.OUTAGE_SECONDS", 0.1)
     (line,) = make_lines(test_label, 1)
     with proxy(node, **{method: [FAULTS["502"]] * 9}) as url:
-        (key,) = re.findall(r"--key (\w+)", node.send("-", "--wait", via=url, stdin=line, status=2).stderr)
-    node.send("-", "--key", key, stdin=line)
+        assert "again logs nothing twice" in node.send("-", "--wait", via=url, stdin=line, status=2).stderr
+    node.send("-", stdin=line)
     node.assert_logged_once([line])
 
 

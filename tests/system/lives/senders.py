@@ -18,7 +18,7 @@ from support.command_line import Outcome
 from support.consortium import Consortium, make_statement
 from system.lives.journal import TIMED_OUT, Journal, Promise, describe
 from system.lives.plan import LAB
-from system.lives.proxy import FAULTS, WAITING_FAULTS, Proxy
+from system.lives.proxy import FAULTS, Proxy
 
 BATCH_SIZE = 3
 ATTEMPTS = 3
@@ -142,8 +142,7 @@ class Pipeline:
     def _run_job(self) -> None:
         job = self._jobs.pop(0)
         self._jobs.append(job)
-        # Without an idempotency key, nothing can tell a repeated request from a new one.
-        self._proxy.fault = self._random.choice(WAITING_FAULTS if job == self._send_without_key else FAULTS)
+        self._proxy.fault = self._random.choice(FAULTS)
         self._journal.note(f"the proxy will fail: {self._proxy.fault}")
         job()
         self._proxy.fault = None
