@@ -98,7 +98,7 @@ CONFIG = Default("node", lambda _: _as_config(contexts.resolve_node()))
 CONFIG_UNLESS_HERE = Default("node", _find_config_unless_here)
 
 # A string in place of a Default explains why the parameter has no default.
-_SUBMITS = "naming a node submits to the permanent log, and a context must never cause a submission"
+_SUBMITS = "naming a node submits to the permanent log, and a context causes only that of an urgent notice"
 _CHANGES = "the target of a change that is hard to undo is always named"
 _RESOLVED_BY_COMMAND = "the command chooses this default itself, depending on its other arguments"
 _NOT_FOR_REPORT = ("new_keys", "verify", "replay")

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from typing import Literal, TextIO, cast
 
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
-from glasslog_host.errors import ForkedError, OperatingError
+from glasslog_host.errors import ForkedError, OperatingError, TemporaryError
 from glasslog_host.files.file_io import describe_os_error
 from glasslog_host.install_command_hints import advise_import
 from glasslog_host.shell_commands import COMMAND_START
@@ -24,7 +24,7 @@ EXIT_BROKEN = 1  # a check failed
 EXIT_UNABLE = 2  # something is missing or needs repair
 EXIT_UNCONFIRMED = 3  # nothing is wrong, but no trusted signature confirms the result
 EXIT_BUG = 70  # EX_SOFTWARE of sysexits.h
-EXIT_AGAIN = 75  # EX_TEMPFAIL: only for `glasslog node`, where a restart may help
+EXIT_AGAIN = 75  # EX_TEMPFAIL: running the same command again may help
 EXIT_INTERRUPTED = 130
 EXIT_UNREAD = 141  # the reader closed the pipe, as ``| head`` does; a shell reports SIGPIPE this way
 
@@ -183,6 +183,8 @@ def _exit_status(error: OperatingError | ProtocolError) -> int:
             return EXIT_UNCONFIRMED
         case ForkedError():
             return EXIT_BROKEN if error.proven else EXIT_UNCONFIRMED
+        case TemporaryError():
+            return EXIT_AGAIN
         case OperatingError():
             return EXIT_UNABLE
         case ProtocolError():

@@ -6,7 +6,7 @@ import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
@@ -14,6 +14,7 @@ from glasslog.text.quoting import quote_source, quote_title
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, with_headings
 from glasslog_cli.output import format_row, print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.model_release import NodeOption, reporting_errors
+from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
@@ -63,14 +64,14 @@ def command(  # noqa: PLR0913  one parameter for each option
         float, typer.Option(min=1, help="Seconds to wait until the validators have published the withdrawal.")
     ] = 600.0,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show what it would do, and send nothing.")] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask on a terminal.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask. A script needs this.")] = False,
     json: JsonFlag = False,
 ) -> None:
     """Withdraw one of your releases, pins or datasets.
 
     `glasslog verify --log` refuses a withdrawn release or pin.
     This lists what the withdrawal applies to, and the logged models that were made from it or learned from it.
-    On a terminal it asks before it sends anything. It succeeds only once the log shows the withdrawal.
+    It asks before it sends anything, so a script needs --yes. It succeeds only once the log shows the withdrawal.
 
     With a reason that objects to the files, it also vetoes other authors' pins of the source, at every pinned commit
     unless you name one, or another author's release. `glasslog pin --again` lifts a veto.
@@ -81,6 +82,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     from glasslog_api.withdraw.release import withdraw
 
     asks = not yes and sys.stdin is not None and sys.stdin.isatty()
+    confirm = _ask if asks else _stop
     with reporting_errors(json=json):
         result = withdraw(
             release,
@@ -95,7 +97,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             dry_run=dry_run,
             waive=waive,
             timeout=timeout,
-            confirm=_ask if asks else None,
+            confirm=None if yes else confirm,
         )
     if json:
         print_json(result.to_dict())
@@ -105,14 +107,21 @@ def command(  # noqa: PLR0913  one parameter for each option
 
 
 def _ask(planned: WithdrawResult) -> bool:
-    title = _name(planned)
-    for line in (
-        f"{planned.publisher} is about to withdraw {title}, reason: {planned.reason}.",
-        *_describe_effect(planned),
-    ):
-        print_error(line)
+    _announce(planned)
     print_prompt("This is public and cannot be undone. Withdraw it? [y/N]")
     return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def _stop(planned: WithdrawResult) -> NoReturn:
+    _announce(planned)
+    fact = "nothing was withdrawn, because that cannot be undone and there is no terminal to ask on"
+    refuse("WITHDRAW-03", fact, "run the same command with --yes")
+
+
+def _announce(planned: WithdrawResult) -> None:
+    print_error(f"{planned.publisher} is about to withdraw {_name(planned)}, reason: {planned.reason}.")
+    for line in _describe_effect(planned):
+        print_error(line)
 
 
 def _find_vetoed(result: WithdrawResult) -> str | None:

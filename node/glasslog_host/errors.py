@@ -44,6 +44,10 @@ def as_operating() -> Generator[None]:
         raise OperatingError(error.code, error.fact, error.next_step) from error
 
 
+class TemporaryError(OperatingError):
+    """A failure that may pass, so that the same command can succeed later."""
+
+
 class StoreError(OperatingError):
     """The store cannot be opened, read or written."""
 

@@ -99,7 +99,7 @@ def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path, monkeypatc
     assert used in colleague.run(*by_colleague, status=2).stderr
     assert plan(pins, base=pins.url()) == {newest}, "another sponsor's publisher cannot stop a publication"
 
-    colleague.run("withdraw", f"{pins.url()}@{used}", "--reason", "superseded")
+    colleague.run("withdraw", f"{pins.url()}@{used}", "--reason", "superseded", "--yes")
     wait_until_idle(pins.network)
     assert used in colleague.run(*by_colleague, status=2).stderr, "a job that began earlier may still be running"
     later = datetime.now(UTC).date() + timedelta(days=91)

@@ -67,7 +67,7 @@ NO_VERDICT = [
 NO_VERDICT_AT_A_NODE = [
     "publish MODEL --name TITLE --license MIT --no-run --no-fingerprint --node NODE --timeout 1",
     "pin MODEL --source SOURCE --no-fingerprint --node NODE --timeout 1",
-    "withdraw TITLE --reason error --node NODE --timeout 1",
+    "withdraw TITLE --reason error --yes --node NODE --timeout 1",
     "publisher join RELAY",
     "publisher keys --rotate",
     "publisher new another --sponsor RELAY",

@@ -134,7 +134,7 @@ def test_a_generators_terms_and_withdrawal_reach_a_model_that_was_trained_on_its
     labs.verify("tuned")
     labs.monitor("tuned")
 
-    labs.send(labs.owner, "withdraw", labs.title("served"), "--reason", "safety")
+    labs.send(labs.owner, "withdraw", labs.title("served"), "--reason", "safety", "--yes")
     for folder in ("student", "tuned"):
         assert f"source-withdrawn  {OTHER} withdrew" in labs.verify(folder, status=1)
     assert f"WITHDRAWAL: {OTHER} withdrew" in labs.monitor("tuned", status=5)
@@ -163,7 +163,7 @@ def test_a_publishers_withdrawal_reaches_its_student_and_the_user_of_its_outputs
     labs.publish("student", "--teacher", "served")
     labs.train("user", dataset=labs.attest_data("outputs", "--generated-by", "served"))
     labs.publish("user")
-    withdrawn = acme.run("withdraw", labs.title("served"), "--reason", "safety", "--json").json
+    withdrawn = acme.run("withdraw", labs.title("served"), "--reason", "safety", "--yes", "--json").json
     assert [each["cites"] for each in withdrawn["dependents"]] == [True, True]
     wait_until_idle(labs.network)
     for folder in ("student", "user"):
@@ -179,7 +179,7 @@ def test_terms_about_a_release_apply_to_its_model(labs):
 
 def test_a_withdrawn_teacher_stops_the_run_with_a_step_that_its_lab_can_take(labs):
     labs.serve()
-    index = labs.send(labs.owner, "withdraw", labs.title("served"), "--reason", "safety").json["log_index"]
+    index = labs.send(labs.owner, "withdraw", labs.title("served"), "--reason", "safety", "--yes").json["log_index"]
     labs.train("student")
     step = labs.publish("student", "--teacher", "served", status=2).json["next"]
     assert "train without" in step

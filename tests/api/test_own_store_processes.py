@@ -27,4 +27,4 @@ def test_the_nodes_own_store_can_be_the_log_of_a_submission(hub, tmp_path):
     assert [model["outcome"] for model in pinned["models"]] == ["pinned"] * 2
     log.run("publish", "tuned", "--name", "tuned@1", "--license", "MIT", "--no-run", "--base", "hf://org/first", *store)
     for model in ("hf://org/second", "tuned@1"):
-        assert log.run_json("withdraw", model, "--reason", "safety", *store)["log_index"]
+        assert log.run_json("withdraw", model, "--reason", "safety", "--yes", *store)["log_index"]

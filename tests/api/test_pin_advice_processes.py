@@ -1,6 +1,7 @@
 """What `pin` says beside its result: further pins, files that are left out, private names, and next steps."""
 
 import json
+import re
 import shlex
 from pathlib import Path
 
@@ -163,21 +164,21 @@ def test_a_pin_without_weights_or_of_a_part_of_a_folder_advises_no_verification(
 
 
 @pytest.mark.parametrize("private", ["model", "base"])
-def test_a_private_name_is_logged_only_after_a_yes_or_a_warning(scene, private):
+def test_a_private_name_is_logged_only_after_a_yes_or_a_waiver(scene, private):
     scene.push("base")
     scene.push("model", card=f"license: mit\nbase_model: {scene.org}/base")
     scene.hub.private.add(f"{scene.org}/{private}")
-    before, warned = count_entries(scene.network), []
+    before = count_entries(scene.network)
     with holding_dialogue(lambda _question: False):
         assert scene.pin("model").outcome == "failed"
+    problem = scene.pin("model").problem
+    assert (problem.code, scene.url(private) in problem.fact) == ("PIN-09", True)
     assert count_entries(scene.network) == before
 
-    def note(text):
-        if text.startswith("warning:"):
-            warned.append((scene.url(private) in text, count_entries(scene.network)))
-
-    assert scene.pin("model", on_note=note).outcome == "pinned"
-    assert warned == [(True, before)]
+    (waiver,) = re.findall("[0-9a-f]{12}", problem.next_step)
+    assert scene.pin("model", waive=waiver).outcome == "pinned"
+    scene.push("model", {"more.json": {}}, card=f"license: mit\nbase_model: {scene.org}/base")
+    assert scene.pin("model", update=True).outcome == "pinned", "the name is public by now"
 
 
 def test_nobody_is_asked_about_a_public_repository(scene):

@@ -14,6 +14,7 @@ from glasslog.encoding.statement import from_json, to_json
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
+from glasslog_api.pin.dialogue import holding_dialogue
 from glasslog_api.pin.renames import Renames
 from glasslog_api.publish import stage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
@@ -148,7 +149,8 @@ def test_a_pin_records_its_references_with_their_present_names_and_no_path(pins)
     pins.hub.private.add(f"{pins.label}/code")
     files = {"config.json": b'{"auto_map": {"AutoModel": "old/code--toy.Toy"}}'}
     pins.push(files=files | {"sentence_bert_config.json": b'{"tokenizer_name_or_path": "/home/me/tokenizer"}'})
-    model = pins.pin()
+    with holding_dialogue(lambda _question: True):
+        model = pins.pin()
     code = {"file": "config.json", "field": "auto_map", "weights": False, "otherSources": [pins.url("code")]}
     path = {"file": "sentence_bert_config.json", "field": "tokenizer_name_or_path", "weights": False}
     recorded = [(each.get("uri"), each["annotations"]) for each in list_evidence(model, "loader reference")]
@@ -325,8 +327,8 @@ def test_withdraw_takes_one_commit_or_all_and_lists_what_was_made_from_them(pins
     one = pins.withdraw(f"model@{first[:7]}", "superseded", superseded_by=f"{pins.url()}@{second}")
     assert (one.pins, one.still_valid) == ((f"{pins.url()}@{first}",), (f"{pins.url()}@{second}",))
     for word, code in [("model@main", "WITHDRAW-01"), ("model@0000000", "WITHDRAW-02"), ("absent", "WITHDRAW-02")]:
-        assert code in pins.run("withdraw", pins.url(word), "--reason", "safety", status=2)
-    output = pins.run("withdraw", pins.url(), "--reason", "safety")
+        assert code in pins.run("withdraw", pins.url(word), "--reason", "safety", "--yes", status=2)
+    output = pins.run("withdraw", pins.url(), "--reason", "safety", "--yes")
     assert f"applies to {pins.url()}@{second[:12]} used by {pins.url('child')}@" in output
     assert f"used by {pins.label}@1 by {LAB}" in output
     assert [warning.code for warning in pins.pin("child").warnings] == ["source-withdrawn"]
@@ -361,7 +363,7 @@ def test_a_publisher_pins_watches_and_withdraws_through_its_sponsor(pins, tmp_pa
     assert watch("--update") == ["unchanged", "pinned"]
     assert watch() == ["unchanged"] * 3
     head = pins.hub.revisions[f"{pins.label}/model"]["main"]
-    team.run("withdraw", f"{pins.url()}@{head}", "--reason", "safety")
+    team.run("withdraw", f"{pins.url()}@{head}", "--reason", "safety", "--yes")
     assert watch("--update") == ["unchanged"] * 2
 
 
@@ -532,7 +534,7 @@ def test_an_operator_pins_and_withdraws_without_options_or_a_daemon(hub, tmp_pat
         process.kill()
     assert log.run_json("pin", *urls)["models"][0]["outcome"] == "unchanged"
     assert [model["outcome"] for model in log.run_json("pin", "--all")["models"]] == ["unchanged"] * 2
-    withdrawn = log.run_json("withdraw", "hf://org/second", "--reason", "safety")
+    withdrawn = log.run_json("withdraw", "hf://org/second", "--reason", "safety", "--yes")
     assert (withdrawn["publisher"], len(withdrawn["statement"]["subject"])) == (OPERATOR, 1)
     assert "Withdrawn: hf://org/second" in log.run("pin", *urls, status=1)
 

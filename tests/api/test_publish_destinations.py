@@ -69,14 +69,14 @@ def s3(tmp_path_factory):
 
 
 def test_without_a_destination_the_folder_verifies_with_all_its_files(lab):
-    publication = lab.publish()
+    publication = lab.publish(exclude="!.env")
     assert {".env", f"checkpoint-2/{SHARDS[0]}"} < set(publication.files)
     lab.verify(lab.folder)
 
 
-def test_the_answer_to_the_question_decides_what_is_released(lab):
-    assert lab.refuse(confirm=lambda _question, _check: "stop").code == "PUBLISH-09"
-    assert {*lab.publish(confirm=lambda _question, _check: "y").files, "glasslog.proof"} == COPIED
+def test_a_secret_stops_the_release_until_it_is_left_out(lab):
+    assert lab.refuse().code == "GATE-05"
+    assert {*lab.publish(exclude=[".env", "checkpoint-2/"]).files, "glasslog.proof"} == COPIED
     again = lab.publish(to="copy")
     assert not any(attestation.is_new for attestation in again.attestations)
     lab.verify("copy")
@@ -97,12 +97,13 @@ def publish_by_command(lab, model, *words):
 
 def test_the_suggested_command_verifies_a_read_only_snapshot(lab):
     snapshot = save_model(Path("hub/models--org--model/snapshots", "c" * 40), lab.label)
-    done = publish_by_command(lab, snapshot)
+    done = publish_by_command(lab, snapshot, "--yes")  # the cache cannot show that it is complete
     assert run_cli(*shlex.split(done.stdout.rpartition("Next: ")[2])[1:]).returncode == 0
 
 
 def test_the_suggested_copy_keeps_the_unintended_files_that_the_version_has(lab):
     write_files(lab.folder, {"a [1]*.bak": "x"})
+    (lab.folder / ".env").unlink()
     done = publish_by_command(lab, "out", "--exclude", "checkpoint-2/")
     options = done.stdout.rpartition("same command with ")[2].partition(", for a copy")[0]
     copied = publish_by_command(lab, "out", "--exclude", "checkpoint-2/", *shlex.split(options))
@@ -111,9 +112,9 @@ def test_the_suggested_copy_keeps_the_unintended_files_that_the_version_has(lab)
 
 
 def test_the_suggested_withdrawal_reaches_the_node_that_was_named(lab):
-    lab.publish()
+    lab.publish(exclude="!.env")
     step = publish_by_command(lab, "out", "--exclude", ".env", "--json").json["next"]
-    withdrawn = run_cli(*shlex.split(step.split("`")[1])[1:])
+    withdrawn = run_cli(*shlex.split(step.split("`")[1])[1:], "--yes")
     assert withdrawn.returncode == 0, withdrawn.stderr
 
 

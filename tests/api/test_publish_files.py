@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import sys
 from pathlib import Path
 from typing import Any
@@ -68,8 +69,10 @@ def test_unintended_files_stay_with_a_warning_unless_the_release_is_copied(folde
     }
     wanted = {"README.md": "", "docs/.gitignore": "draft.md\n!notes.txt", "docs/notes.txt": "", ".env.example": ""}
     write_files(folder, dict.fromkeys(kinds, "x") | wanted | {".gitignore": "notes.txt\n!\n"})
-    kept = preview(folder)
-    assert {file.name: file.kind for file in kept.unintended} == kinds
+    kept = preview(folder, exclude=["!.env", "!keys/id_ed25519"])
+    assert {file.name: file.kind for file in kept.unintended} == {
+        name: kind for name, kind in kinds.items() if kind != "secret"
+    }
     assert set(kept.files) == {*MODEL, *kinds, *wanted}
     assert [warning.code for warning in kept.warnings] == ["unintended-files"]
     assert any("'checkpoint-5/' (training checkpoints)" in note for note in kept.notes)
@@ -92,27 +95,36 @@ def test_the_only_weights_are_never_left_out():
     assert preview("out").main == "checkpoint-10/model.safetensors"
 
 
-@pytest.mark.parametrize(
-    ("options", "name", "is_asked"), [((), ".env", True), (("--yes",), ".env", False), ((), "README.md", False)]
-)
-def test_a_terminal_is_asked_only_about_unintended_files(
-    folder, shared_network, test_label, monkeypatch, capsys, options, name, is_asked
+@pytest.mark.parametrize(("position", "is_released"), [(0, False), (1, True)], ids=["drop", "keep"])
+def test_a_possible_secret_stops_a_publication_until_a_pattern_decides(folder, position, is_released):
+    secrets = {".env", ".ssh/config", "my keys/a[1].key"}
+    write_files(folder, dict.fromkeys(secrets, "x"))
+    command = ["publish", folder, "--name", "m@1", "--license", "MIT", "--no-fingerprint", "--dry-run", "--json"]
+    refused = run_cli(*command, "--yes")
+    assert (refused.returncode, refused.json["code"]) == (2, "GATE-05")
+    options = shlex.split(refused.json["next"].split("; ")[position].partition(" with ")[2])
+    assert set(run_cli(*command, *options).json["files"]) == MODEL | (secrets if is_released else set())
+
+
+@pytest.mark.parametrize(("typed", "is_published"), [("what\n\n", False), ("y\n", True)])
+def test_a_terminal_is_asked_about_a_warning(
+    folder, shared_network, test_label, monkeypatch, capsys, typed, is_published
 ):
     pty = pytest.importorskip("pty")
-    write_files(folder, {name: test_label, "LICENSE": test_label})
+    write_files(folder, {"README.md": f"---\nlicense: gpl-3.0\n---\n{test_label}"})
     node = str(shared_network.labs[0].config_path)
     command = ["publish", str(folder), "--name", f"{test_label}@1", "--license", "MIT", "--no-fingerprint"]
     keyboard, terminal = pty.openpty()
     with open(keyboard, "w") as typing, open(terminal) as stdin:  # noqa: PTH123  these are descriptors
-        typing.write("what\nstop\n")
+        typing.write(typed)
         typing.flush()
         monkeypatch.setattr(sys, "stdin", stdin)
-        monkeypatch.setattr(sys, "argv", ["glasslog", *command, "--node", node, *options])
+        monkeypatch.setattr(sys, "argv", ["glasslog", *command, "--node", node])
         with pytest.raises(SystemExit):
             main()
     said = capsys.readouterr().err
-    assert ("Leave these files out" in said, "PUBLISH-09" in said) == (is_asked, is_asked)
-    assert (folder / "glasslog.proof").exists() != is_asked
+    assert ("Publish despite" in said, "PUBLISH-09" in said) == (True, not is_published)
+    assert (folder / "glasslog.proof").exists() == is_published
 
 
 def test_patterns_of_the_project_and_of_the_call_add_up(folder):

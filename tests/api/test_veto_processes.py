@@ -89,13 +89,13 @@ def test_a_veto_covers_every_commit_and_fine_tune_until_it_is_lifted(pins):
     assert judge(pins, "tuned", **derived) == set()
 
     with pins.logging_nothing():
-        assert "WITHDRAW-02" in pins.run("withdraw", pins.url(), "--reason", "superseded", status=2)
+        assert "WITHDRAW-02" in pins.run("withdraw", pins.url(), "--reason", "superseded", "--yes", status=2)
         planned = pins.withdraw(dry_run=True)
         one = pins.withdraw(f"model@{first[:7]}", dry_run=True)
     assert (planned.pins, [each.name for each in planned.dependents]) == ((old, new), [pins.label])
     assert (one.pins, one.still_valid) == ((old,), (new,))
 
-    assert OTHER in pins.run("withdraw", pins.url(), "--reason", "safety")
+    assert OTHER in pins.run("withdraw", pins.url(), "--reason", "safety", "--yes")
     assert judge(pins, old) & judge(pins, new) & {"withdrawn", "other-publisher-withdrew"}
     assert judge(pins, "tuned", **derived) == {"source-withdrawn"}
     assert judge(pins, new, pinned_by=[OTHER]) == set()
@@ -141,7 +141,7 @@ def test_a_publisher_vetoes_and_is_told_when_disowning_cancels_that(pins, tmp_pa
     rule = {"pinned_by": [LAB, status["name"]]}
     commit = pins.push()
     pins.pin()
-    veto = machine.run("withdraw", pins.url(), "--reason", "safety", "--json").json
+    veto = machine.run("withdraw", pins.url(), "--reason", "safety", "--yes", "--json").json
     assert [copy["pinned_by"] for copy in veto["copies"]] == [LAB]
     assert judge(pins, pins.url(), **rule)
 
@@ -150,7 +150,7 @@ def test_a_publisher_vetoes_and_is_told_when_disowning_cancels_that(pins, tmp_pa
     assert judge(pins, pins.url(), **rule) == set()
     again = shlex.split(output[output.index("glasslog withdraw") :].replace("\\\n", " "))[1:]
     assert f"{pins.url()}@{commit}" in again
-    machine.run(*again)
+    machine.run(*again, "--yes")
     assert judge(pins, pins.url(), **rule)
 
 
@@ -160,7 +160,7 @@ def test_a_member_vetoes_what_a_publisher_has_vetoed_before(pins, tmp_path):
     machine = Machine.admitted(tmp_path / "vetoer", pins.network, pins.label)
     pins.push()
     pins.pin(lab=1)
-    machine.run("withdraw", pins.url(), "--reason", "safety")
+    machine.run("withdraw", pins.url(), "--reason", "safety", "--yes")
     assert judge(pins, pins.url()) == set()
     assert pins.withdraw().is_new
     assert judge(pins, pins.url())
@@ -198,12 +198,12 @@ def test_a_veto_stops_a_release_and_its_fine_tune_until_it_is_lifted(pins):
     release(pins, "model", title)
     release(pins, "tuned", f"{pins.label}-tuned@1", base="model")
     with pins.logging_nothing():
-        assert "WITHDRAW-02" in pins.run("withdraw", title, "--reason", "superseded", status=2)
+        assert "WITHDRAW-02" in pins.run("withdraw", title, "--reason", "superseded", "--yes", status=2)
         planned = veto(pins, title, dry_run=True)
     assert (planned.releases, planned.pins) == ((f"{OTHER}/{title}",), ())
     assert [each.name for each in planned.dependents] == [f"{pins.label}-tuned"]
 
-    assert f"{OTHER}/{title}" in pins.run("withdraw", title, "--reason", "safety")
+    assert f"{OTHER}/{title}" in pins.run("withdraw", title, "--reason", "safety", "--yes")
     assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
     assert judge(pins, "tuned", **RELEASES_OF_OTHER) == {"source-withdrawn"}
     assert judge(pins, "model", pinned_by=[LAB]) == {"withdrawn"}
@@ -231,7 +231,7 @@ def test_the_veto_of_a_base_stops_a_release_whose_own_veto_was_lifted(pins):
 
     dependents = [(each.name, each.is_pinned) for each in pins.withdraw(dry_run=True).dependents]
     assert dependents == [(pins.label, False), (source, True)]
-    assert source in pins.run("withdraw", pins.url(), "--reason", "safety")
+    assert source in pins.run("withdraw", pins.url(), "--reason", "safety", "--yes")
     wait_until_idle(pins.network)
     with pytest.raises(glasslog.VerificationError) as refused:
         glasslog.verify("tuned", allowlist="team.toml")
@@ -268,7 +268,7 @@ def test_the_author_is_named_if_a_title_or_a_source_is_ambiguous(pins, tmp_path)
     release(pins, "other", title)
     assert veto(pins, title, dry_run=True).still_valid == (f"{OTHER}/{title}",)
     assert veto(pins, f"{OTHER}/{title}", dry_run=True).releases == (f"{OTHER}/{title}",)
-    refused = colleague.run("withdraw", title, "--reason", "safety", status=2)
+    refused = colleague.run("withdraw", title, "--reason", "safety", "--yes", status=2)
     assert all(each in refused.stderr for each in ("WITHDRAW-01", f"{LAB}/{title}", f"{OTHER}/{title}"))
 
     # For the lab that does not sponsor it, the colleague is a stranger, whom an allowlist can still name.

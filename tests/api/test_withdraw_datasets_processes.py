@@ -150,7 +150,7 @@ def test_a_dataset_is_named_in_any_form_and_its_users_are_listed(labs):
         assert labs.refusal(form, lab=1).code == "WITHDRAW-02"
     assert labs.refusal(path, weights=True).code == labs.refusal(path, superseded_by=raw.index).code == "WITHDRAW-01"
 
-    shown = run_cli("withdraw", path, "--reason", "consent-revoked", "--node", node_of(labs.network))
+    shown = run_cli("withdraw", path, "--reason", "consent-revoked", "--yes", "--node", node_of(labs.network))
     assert shown.stdout.startswith(f"Withdrew the dataset {labs.label}@1 as {LAB}"), shown
     wait_until_idle(labs.network)
     before, again = count_entries(labs.network), labs.withdraw(raw.index, "consent-revoked")
@@ -171,7 +171,7 @@ def test_a_cause_also_withdraws_the_same_files_under_another_secret_or_says_that
     planned = labs.plan(first.index)
     assert list_roots(planned.datasets) == [each.records_root for each in (first, second, plain)]
     assert far.records_root in list_roots(planned.possible_copies)
-    shown = run_cli("withdraw", first.index, "--reason", "rights", "--node", node_of(labs.network))
+    shown = run_cli("withdraw", first.index, "--reason", "rights", "--yes", "--node", node_of(labs.network))
     assert f"glasslog withdraw {far.records_root} --reason rights" in shown.stdout
     wait_until_idle(labs.network)
     assert not labs.plan(second.index).is_new
@@ -200,9 +200,9 @@ def test_a_publisher_withdraws_its_dataset(labs, tmp_path):
     sponsor = next(iter(labs.network.relays))
     acme.run("attest", "dataset", path, "--source", "other", "--node", sponsor, "--wait", "-o", "web.json")
     for reason in ("superseded", "rights"):
-        result = acme.run("withdraw", "web.json", "--reason", reason, "--json").json
+        result = acme.run("withdraw", "web.json", "--reason", reason, "--yes", "--json").json
         assert (result["is_new"], len(result["datasets"])) == (True, 1)
-    assert not acme.run("withdraw", path, "--reason", "rights", "--json").json["is_new"]
+    assert not acme.run("withdraw", path, "--reason", "rights", "--yes", "--json").json["is_new"]
 
 
 def test_the_dependents_of_a_model_include_its_students_and_the_users_of_its_outputs(labs):

@@ -95,7 +95,7 @@ def test_a_withdrawal_reaches_the_grandchild_through_a_publishers_fine_tune(labs
     later = labs.publish(labs.save("later"), lab=1, base="base", dry_run=True)
     assert [warning.code for warning in later.warnings] == ["source-withdrawn"]
 
-    by_publisher = acme.run("withdraw", labs.title("tuned"), "--reason", "rights", "--json").json
+    by_publisher = acme.run("withdraw", labs.title("tuned"), "--reason", "rights", "--yes", "--json").json
     wait_until_idle(labs.network)
     assert labs.objections("tuned", by_publisher["publisher"]) == ["withdrawn", "source-withdrawn"]
 
@@ -151,7 +151,8 @@ def test_a_base_is_cited_with_a_warning_if_its_licence_forbids_the_use(labs, lic
     labs.publish(labs.save("base"), license=licence)
     labs.save("tuned")
     assert error_code(labs.publish, "tuned", lab=1, base="base", base_publisher=LAB) == "PUBLISH-04"
-    published = labs.publish("tuned", lab=1, base="base")
+    assert error_code(labs.publish, "tuned", lab=1, base="base") == "PUBLISH-09"
+    published = labs.publish("tuned", lab=1, base="base", confirm=lambda *_: "yes")
     assert {warning.code for warning in published.warnings} == {"base-license-conflict"}
     (model,) = (each.statement["predicate"] for each in published.attestations if each.kind == "model")
     assert STATEMENT in model["baseModel"][0]["digest"]

@@ -389,6 +389,16 @@ def test_the_demo_ignores_the_users_settings(cli: Cli, ledger: Path, monkeypatch
     assert (shown["name"], shown["log"], shown["policy"]) == (None, None, None)
 
 
+@pytest.mark.parametrize("variable", ["GLASSLOG_NODE", "GLASSLOG_SPOOL"])
+def test_no_variable_sends_what_is_written_to_a_file(cli: Cli, node: StubNode, monkeypatch, variable: str) -> None:
+    monkeypatch.setenv(variable, node.url if variable == "GLASSLOG_NODE" else "spool")
+    written = cli(f"{ATTEST} -o model.json")
+    assert (written.returncode, len(node.submissions), Path("spool").exists()) == (0, 0, False)
+    assert f"nothing was sent, because {variable}" in written.stderr
+    cli(f"{ATTEST} -o model.json --node {node.url}")
+    assert len(node.submissions) == 1
+
+
 def test_attest_says_when_the_environment_made_it_submit(
     cli: Cli, node: StubNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -60,7 +60,7 @@ def test_a_model_is_published_verified_and_withdrawn_without_options_or_a_daemon
         "validators": [{"name": OPERATOR, "jurisdiction": "ZZ"}],
         "caution": CAUTION,
     }
-    log.run("withdraw", "first@1", "--reason", "safety")
+    log.run("withdraw", "first@1", "--reason", "safety", "--yes")
     assert "withdrawn" in log.run("verify", "first", "--publisher", OPERATOR, status=1)
     assert "first" in log.run("monitor", "--once", "--depends-on", "first", "--state", "monitor-state", status=5)
     assert log.list_nodes() == []

@@ -124,7 +124,7 @@ def test_a_publisher_publishes_withdraws_verifies_and_monitors(company, shared_n
     company.run("publish", files, "--name", "proxied@1", "--license", "MIT")
     verify = ("verify", files, "--publisher", made["publisher"], "--policy", policy, *log)
     assert company.run(*verify).stdout.startswith("VERIFIED: proxied@1")
-    company.run("withdraw", "proxied@1", "--reason", "safety")
+    company.run("withdraw", "proxied@1", "--reason", "safety", "--yes")
     assert company.run(*verify, status=1).stderr.startswith("REFUSED")
     watch = ("--once", "--state", tmp_path / "monitor", "--policy", policy, *log)
     assert "withdr" in company.run("monitor", "--depends-on", files / "glasslog.proof", *watch, status=5).stdout

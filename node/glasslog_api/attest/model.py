@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 from glasslog.encoding.statement import Statement
-from glasslog.gate.rejections_and_waivers import Waive
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.licences import correct_case
 from glasslog.predicates.model import Model
@@ -30,6 +30,7 @@ from glasslog_api.attest.origin_request import OriginRequest
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts import runs
+from glasslog_api.publish.unintended_files import list_secrets, refuse_secrets
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.file_listing import reduced_gc
 from glasslog_artifacts.files.locations import Location, as_location
@@ -256,6 +257,8 @@ def _attest(
     find_origin = runs.prepare_origin_search(request, bases, reader.read_source, submitter.places)
     location = as_location(model)
     measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
+    if location.is_folder and not submitter.as_is:
+        _check_secrets(location, measured, submitter.waive)
     if outputs.tensors is not None and not measured.read:
         from glasslog_artifacts.weights.model_identity import require_tensors
 
@@ -275,6 +278,17 @@ def _attest(
         origin=None if origin is None else origin.value,
         origin_lines=() if origin is None else origin.lines,
     )
+
+
+def _check_secrets(location: Location, measured: ModelMeasurement, waive: Waive) -> None:
+    """Refuse files that may hold secrets, unless they are in a public repository."""
+    secrets = list_secrets(file.name for file in measured.files)
+    if not secrets:
+        return
+    from glasslog_api.parts.model_cards import is_public_repository  # slow to import
+
+    if location.pin is None or not is_public_repository(location.pin.repository):
+        refuse_secrets(secrets, read_waivers(waive), "remove them from the model")
 
 
 def _build_statement(

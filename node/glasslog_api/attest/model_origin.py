@@ -10,7 +10,7 @@ from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
 from glasslog.text.plurals import count_of
 from glasslog_api.attest.attestation_lookup import LookupSources
-from glasslog_api.attest.base_check import choose_cited_commit
+from glasslog_api.attest.base_check import choose_cited_commit, cite_base_commit
 from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_artifacts.files.locations import Location, as_location
@@ -191,7 +191,7 @@ def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> N
         return NoOriginError("MODEL-06", search.cause.fact, search.cause.next_step)
     next_step = "name the weights that it was made from with --made-from, or a self-reported step with --operation"
     if not any(run.journal.end.params or run.journal.chain.coverage.committed for run in runs):
-        next_step = "leave --run out, and name the run in the model's release with --runs, which is self-reported"
+        next_step = "leave --run out, and name the run with `glasslog attest release --runs`, which is self-reported"
     return NoOriginError("MODEL-06", f"{model.label} matches no recorded step: {ends}", next_step)
 
 
@@ -212,11 +212,9 @@ def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[
 
 
 def _cite(source: Weights, lookups: LookupSources, *, is_proved: bool) -> Resource:
-    from glasslog_api.parts.model_cards import cite_hub_base
-
     pin = choose_cited_commit(source.location, source.listed.root, lookups, is_proved=is_proved)
     if pin is not None and pin.kind == "model":
-        return cite_hub_base(source.location, pin, source.listed.root)
+        return cite_base_commit(source.location, pin, source.listed.root, lookups)
     return Resource(name=source.location.name or None, digest={TENSORS: source.listed.root})
 
 

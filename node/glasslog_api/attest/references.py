@@ -296,9 +296,8 @@ def _cite_stored_index(word: str, places: LookupSources) -> Resource:
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
-    from glasslog_api.attest.base_check import choose_cited_commit
+    from glasslog_api.attest.base_check import choose_cited_commit, cite_base_commit
     from glasslog_api.model_argument_resolution import read_digests
-    from glasslog_api.parts.model_cards import cite_hub_base
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin
@@ -307,7 +306,7 @@ def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     if pin is None or pin.kind != "model":
         return Resource(name=location.name, digest=digests)
     if field in _BASE_FIELDS and field_types.TENSORS in digests:
-        return cite_hub_base(location, pin, digests[field_types.TENSORS])
+        return cite_base_commit(location, pin, digests[field_types.TENSORS], places)
     return Resource(name=pin.repository, digest=digests)
 
 
@@ -319,7 +318,8 @@ def _cite_remote_model(word: str, field: str, places: LookupSources) -> Resource
     uri = word if shown == word and _URI.fullmatch(word) else None
     try:
         cited = _cite_model(word, field, places)
-        return replace(cited, uri=cited.uri or uri)
+        is_private = cited.name is None and cited.uri is None
+        return cited if is_private else replace(cited, uri=cited.uri or uri)
     except OperatingError as error:
         if uri is None or isinstance(error, UnknownCommitError):
             raise

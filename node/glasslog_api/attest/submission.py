@@ -1,13 +1,13 @@
 """Submit the result of ``attest_model`` or ``attest_dataset`` to a node or a spool.
 
-Attestations that would contradict one another or the log cause warnings. They stop only ``publish`` and ``attest run``.
+Attestations of an author's own work are not sent if they would contradict one another or the log.
 """
 
 from __future__ import annotations
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.errors import ProtocolError
-from glasslog.gate.rejections_and_waivers import Waive, read_waivers
+from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
+from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import resolve_node
@@ -34,6 +35,7 @@ _QUICK_TYPES = (
     ":model:",
     ":dataset:",
 )  # loading the custody rules would take longer than attesting a small model or dataset
+_OWN_WORK = ("dataset", "evaluation", "model", "release", "training-run", "training-segment")
 _REMEDIES = {
     "parent-mismatch": "correct --parent, or use `glasslog publish`, which derives the initial weights from the base",
     "output-mismatch": "check that the model and the run belong together; `glasslog publish` links them by itself",
@@ -64,15 +66,20 @@ def _advise_on_objection(contradictions: Sequence[Problem]) -> str | None:
     return None
 
 
-def list_warnings(statements: Sequence[Statement], node: str | None, *, refuses: bool = False) -> list[str]:
+def list_warnings(
+    statements: Sequence[Statement], node: str | None, *, refuses: bool = False, waivers: Collection[str] | None = None
+) -> list[str]:
     """Run the custody rules on pending attestations, and return a line for each contradiction.
 
     ``node`` is where they are about to be submitted. If it is None, they are compared with the log of the default
     node, if there is one, and models and datasets are not checked. If the log cannot be read, one line says so, and
     the attestations are still checked against one another.
 
+    With ``refuses``, a contradiction stops them. With ``waivers``, so does one in the author's own work that is not
+    waived.
+
     Raises:
-        OperatingError: PUBLISH-04, only with ``refuses`` and if there is a log to compare with.
+        OperatingError: PUBLISH-04, only if there is a log to compare with.
     """
     types = {str(statement["predicateType"]) for statement in statements}
     if node is None and all(any(quick in uri for quick in _QUICK_TYPES) for uri in types):
@@ -93,10 +100,28 @@ def list_warnings(statements: Sequence[Statement], node: str | None, *, refuses:
     if refuses and size is not None:
         remedies = (_REMEDIES.get(problem.rule) for problem in problems if problem.is_contradiction)
         refuse_contradictions(problems, next(remedies, None))
+    if waivers is not None and size is not None:
+        _refuse_unwaived(problems, statements, waivers)
     failures = [problem for problem in problems if problem.is_failure and problem.severity.weighs]
     if node is not None:  # a mistyped id or head is only a gap, but a permanent one; files may be submitted together
         failures += [p for p in problems if p.rule == "dangling-reference" and p.fact.endswith("is not in the log")]
     return lines + [_describe(problem, size, statements, node) for problem in failures]
+
+
+def _refuse_unwaived(problems: Sequence[Problem], statements: Sequence[Statement], waivers: Collection[str]) -> None:
+    """Refuse a contradiction in the author's own work. An examiner's result is meant to contradict what it examines."""
+    own_work = {at for at, statement in enumerate(statements) if statement["predicateType"] in _list_own_work_types()}
+    found = [each for each in problems if each.is_contradiction and own_work.intersection(each.pending)]
+    waiver = make_waiver("contradictions", sorted({each.rule for each in found}), [*map(statement_id, statements)])
+    if found and waiver not in waivers:
+        remedy = _advise_on_objection(found) or _REMEDIES.get(found[0].rule, "correct the attestation")
+        refuse_contradictions(found, f"{remedy}; or, to log it as it is, add --waive {waiver}")
+
+
+def _list_own_work_types() -> set[str]:
+    from glasslog.predicates.registry import PREDICATES  # lazy: it imports every predicate
+
+    return {predicate.type_uri() for predicate in PREDICATES if predicate.NAME in _OWN_WORK}
 
 
 def _check_against_log(
@@ -241,7 +266,8 @@ class Submitter:
         from glasslog_lab.client import Client
 
         check_citations([statement], places.node)
-        for warning in list_warnings([statement], places.node):
+        waivers = None if self.as_is else read_waivers(self.waive)
+        for warning in list_warnings([statement], places.node, waivers=waivers):
             places.on_note(warning)
         with Client(places.node, token_file=places.token_file, spool=places.spool) as client:
             (receipt,) = client.submit([statement], wait=self.wait, as_is=self.as_is, waive=self.waive)

@@ -15,7 +15,7 @@ from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.hub.hub_addresses import HubPin
-from glasslog_artifacts.hub.hub_errors import GONE, Failure, Foreign, HubError
+from glasslog_artifacts.hub.hub_errors import GONE, Failure, Foreign, HubError, import_hub
 from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_artifacts.hub.hub_transfers import read_past_cache
 from glasslog_artifacts.hub.repository_names import find_repository
@@ -104,13 +104,26 @@ def find_present_name(repository: str, tolerated: Collection[Failure] = ()) -> s
     return None if info is None else find_repository(info.id)
 
 
-def is_public_repository(repository: str) -> bool:
-    """Return whether the Hub says that anybody can see a repository; False if it cannot be asked."""
+def has_hub_token() -> bool:
+    """Return whether the Hub's client has a token, with which it may have downloaded private repositories."""
     try:
-        info = _look_up(repository, _OPTIONAL)
+        return import_hub(HUB_PREFIX).get_token() is not None
+    except OperatingError, OSError, ValueError:  # there is no client, or it cannot use the token
+        return False
+
+
+def ask_if_public(repository: str) -> bool:
+    """Return whether the Hub says that anybody can see a repository. Raises as ``find_present_name``."""
+    info = _look_up(repository, _OPTIONAL)
+    return info is not None and info.private is False
+
+
+def is_public_repository(repository: str) -> bool:
+    """Do as ``ask_if_public``, but return False if the Hub cannot be asked."""
+    try:
+        return ask_if_public(repository)
     except OperatingError:
         return False
-    return info is not None and info.private is False
 
 
 def fetch_card(source: str, rename: Callable[[str], str | None]) -> CardClaims:

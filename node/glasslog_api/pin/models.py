@@ -77,8 +77,8 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         node, token_file: Your node's address or configuration file; its token. Default: the environment or context.
         policy, log: The trust policy that the log must satisfy; where to read the log. Default: context; the node.
         dry_run, timeout: Read the models but send nothing; seconds to wait for the log.
-        waive: The IDs of findings of the pre-submission check to ignore.
-        on_progress, on_note: Called with a stage, the units done and the total; with sizes and privacy warnings.
+        waive: The IDs of findings to ignore, such as of a private name or of a file that looks like a secret.
+        on_progress, on_note: Called with a stage, the units done and the total; with the size of each model.
         on_result: Called with each model's result as soon as it is known.
 
     Returns:

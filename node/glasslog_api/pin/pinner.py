@@ -19,12 +19,14 @@ from glasslog.claims.verdict.objections import Level
 from glasslog.claims.verdict.pin_checks import list_confirming
 from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import encode_statement, to_json
+from glasslog.gate.rejections_and_waivers import make_waiver
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.pin import Pin, SimilarModel
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.text.plurals import count_of
+from glasslog.text.quoting import quote_source
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds
@@ -39,7 +41,7 @@ from glasslog_api.pin.history import (
 )
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.omissions import describe_omissions, lacks_weights
-from glasslog_api.pin.private_names import list_hub_disclosures, list_local_disclosures
+from glasslog_api.pin.private_names import Disclosure, list_hub_disclosures, list_local_disclosures, list_names
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
 from glasslog_api.pin.renames import Renames, add_hub_name
 from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
@@ -48,6 +50,7 @@ from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.pin.unrecorded_names import describe_unrecorded
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
+from glasslog_api.publish.unintended_files import refuse_secrets
 from glasslog_api.verify.files.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
 from glasslog_artifacts.byte_sizes import format_size
@@ -185,6 +188,8 @@ class Pinner:
         if previous is not None and previous.predicate.commit != head.commit:
             moved = f"{revision} moved from commit {(previous.predicate.commit or '')[:12]} to {head.commit[:12]}"
             self._check_update(wanted, previous, history, moved, changes)
+        if head.is_private:  # the files of a public repository are no secret
+            self._check_secrets(head.select(wanted.include), history)
         read = self._read_hub(head, wanted, history)
         same = [each for each in current if each.predicate.content_root == read.pin.content_root]
         if same and self._is_described(same[-1], target):
@@ -316,6 +321,8 @@ class Pinner:
             if previous.predicate.manifest is None:
                 changes = list_changes(list_digests(previous.predicate), list_digests(read.pin))
             self._check_update(wanted, previous, history, "the files differ from those of your pin", changes)
+        if location.is_folder:
+            self._check_secrets(sizes, history)
         # The Hub is not asked about the bases, because it would learn what a private model is made from.
         pin = add_card(read.pin, partial(self._read_local_card, location), lambda _name: None, self.notes.append)
         pin = add_hub_name(pin)
@@ -364,7 +371,7 @@ class Pinner:
         return withdrawal
 
     def _log(
-        self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None, disclosures: Sequence[str]
+        self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None, disclosures: Sequence[Disclosure]
     ) -> PinnedModel:
         """Complete a pin, and send it unless this is a dry run."""
         options, pin = self._options, read.pin
@@ -380,7 +387,7 @@ class Pinner:
         pin = replace(pin, similar=tuple(map(_as_similar, relatives[:SIMILAR_MAX])))
         statement, own = pin.to_statement(read.measured.version_2_root), self._session.own
         GATE.check([encode_statement(statement)], options.waivers)
-        self._disclose(pin, disclosures)
+        self._disclose(history, disclosures)
         if options.dry_run:
             (entry,) = make_pending_entries([statement], own.author, own.lookup)
         else:
@@ -397,16 +404,32 @@ class Pinner:
             statement=json.loads(to_json(entry.statement)),
         )
 
-    def _disclose(self, pin: Pin, disclosures: Sequence[str]) -> None:
-        """Warn of what may be private before it is logged. If the Hub says that it is, ask whoever can be asked."""
-        self.notes += disclosures
-        if not disclosures or self._options.dry_run:
+    def _check_secrets(self, names: Iterable[str], history: PinHistory) -> None:
+        """Refuse files that may hold secrets, except those that the user has accepted for this source before."""
+        accepted = {file.name for each in history.standing for file in each.predicate.files}
+        how_to_drop = "remove them from the model, or select its other files with --include"
+        refuse_secrets(set(names) - accepted, self._options.waivers, how_to_drop)
+
+    def _disclose(self, history: PinHistory, disclosures: Sequence[Disclosure]) -> None:
+        """Stop before a name that may be private is logged, unless the user agrees or has logged it before."""
+        self.notes += (each.sentence for each in disclosures)
+        logged = {name for each in history.pins for name in list_names(each.predicate)}
+        new = [each for each in disclosures if each.name.lower() not in logged and not self._is_pinned(each.name)]
+        waiver = make_waiver("private names", sorted(each.name.lower() for each in new))
+        if not new or self._options.dry_run or waiver in self._options.waivers:
             return
-        for sentence in disclosures:
-            self._options.on_note(f"warning: {sentence}")
         confirm = self._options.dialogue.confirm
-        if confirm is not None and pin.commit is not None and not confirm("Log this pin"):
-            refuse("PIN-01", "you did not agree to log private names, and nothing was sent", "to log them, answer yes")
+        if confirm is not None:
+            for each in new:
+                self._options.on_note(f"warning: {each.sentence}")
+            if confirm("Log this pin"):
+                return
+        names = ", ".join(quote_source(each.name) for each in new)
+        fact = f"nothing was sent, because the log would keep these names for good, and they may be private: {names}"
+        refuse("PIN-09", fact, f"if everybody may know them, add --waive {waiver}")
+
+    def _is_pinned(self, source: str) -> bool:
+        return bool(PinHistory.read(self._session.own, source).pins)
 
     def _find_relatives(self, pin: Pin) -> list[Relative]:
         if pin.fingerprint is None:

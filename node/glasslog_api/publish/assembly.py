@@ -36,6 +36,7 @@ from glasslog_api.publish.base_citation import (
     find_proved_base,
 )
 from glasslog_api.publish.base_commit import choose_base_commit, find_unnamed_commit
+from glasslog_api.publish.base_privacy import BasePrivacy
 from glasslog_api.publish.datasets import ReleaseDatasets
 from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.folder_warnings import list_uncited_base_warnings
@@ -95,6 +96,7 @@ class PublishRequest:
     on_progress: OnProgress
     on_note: NoteCollector
     confirm: Ask | None
+    again: bool
     fingerprinter: Fingerprinter | None = None  # set while the release is measured
 
     @property
@@ -139,6 +141,8 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     """Return the checked attestations of a release, given a plan without any. Raises as ``publish``."""
     empty.check_not_withdrawn()
     empty.check_version(request.description)
+    if not request.again:
+        empty.check_files_not_withdrawn()
     own, root = empty.own, empty.measured.content_root
     base = find_attested_base(request.base, own)
     by_weights = request if base is None else replace(request, base=None)
@@ -158,6 +162,7 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
         if not is_id(request.base or ""):  # an id does not say whose entry the user means
             provenance = _name_base_author(empty, provenance, base)
         request.on_note(note)
+    provenance, unasked = _hide_private_bases(empty, provenance)
     inputs = _read_inputs(empty, request, provenance, datasets)
 
     proved = find_proved_base(provenance, own, request.on_note) if base is None else None
@@ -168,7 +173,7 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
         assembled = _add_warnings(_assemble(empty, request, provenance, inputs), request, *uncited)
     else:
         assembled = _assemble_with_proved_base(empty, request, provenance, inputs, proved)
-    unknown = tuple(_warn_of_unknown_origins(provenance, own))
+    unknown = (*unasked, *_warn_of_unknown_origins(provenance, own))
     for warning in unknown:
         request.on_note(f"Warning: {warning.fact}. Next: {warning.next_step}.")
     return replace(assembled, warnings=(*assembled.warnings, *unknown))
@@ -241,6 +246,19 @@ def _cite_used_commit(plan: ReleasePlan, provenance: Provenance) -> Provenance:
     if used is None or used == location.pin:
         return provenance
     return replace(provenance, base_reference=cite_hub_base(location, used, root))
+
+
+def _hide_private_bases(plan: ReleasePlan, provenance: Provenance) -> tuple[Provenance, list[Reason]]:
+    """Return the provenance without private repositories' names, and a warning if the Hub could not be asked."""
+    released = () if plan.earlier is None else plan.earlier.released.model.predicate.base_model
+    privacy = BasePrivacy(plan.own, plan.on_note, logged=released)
+    provenance = replace(
+        provenance,
+        stages=tuple(replace(stage, base=stage.base and privacy.hide(stage.base)) for stage in provenance.stages),
+        base_reference=provenance.base_reference and privacy.hide(provenance.base_reference),
+        run_base=provenance.run_base and privacy.hide(provenance.run_base),
+    )
+    return provenance, privacy.warnings
 
 
 def _read_inputs(
@@ -372,7 +390,9 @@ def _list_warnings(claims: Claims, release: Claim[Predicate]) -> Iterator[Reason
         elif objection.level is Level.WARNING:
             yield Reason(objection.code.value, objection.fact, "users who verify this release will get this warning")
         elif objection.is_acceptable and objection.code is not Code.SUSPENDED:  # the relay reports that
-            yield Reason(objection.code.value, objection.fact, "`verify` will refuse this release")
+            yield Reason(
+                objection.code.value, objection.fact, "correct that, because `verify` will refuse this release"
+            )
 
 
 def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:

@@ -6,17 +6,20 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog.text.plurals import count_of
-from glasslog_api.arguments import Ask, OnNote
-from glasslog_api.publish.ignore_patterns import IgnoreFiles, Patterns
+from glasslog_api.arguments import OnNote
+from glasslog_api.publish.ignore_patterns import IgnoreFiles, Patterns, format_drop_pattern, format_keep_pattern
 from glasslog_api.publish.unintended_files import (
     CHECKPOINT,
     IGNORED,
+    SECRET,
     UnintendedFile,
+    describe_secrets,
     describe_unintended,
     find_unintended,
     is_model_file,
     is_private_record,
     list_names,
+    list_secrets,
 )
 from glasslog_api.publish.weights_choice import find_step
 from glasslog_api.verify.result import Reason
@@ -27,10 +30,10 @@ from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.model_files import list_entries, list_files
 from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import refuse
-from glasslog_host.shell_commands import quote_word
+from glasslog_host.shell_commands import join_words, quote_word
 from glasslog_host.text_files import quote
 
-_ANSWERS = ("yes", "no", "stop")
+UNINTENDED_FILES = "unintended-files"
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,13 +44,11 @@ class SelectionOptions:
         exclude: The user's patterns.
         follow_links: Whether a link out of the folder is read as the file that it leads to.
         is_copied: Whether the release is copied to a destination, which leaves out unintended files.
-        ask: Asks whether to leave out unintended files.
     """
 
     exclude: Patterns
     follow_links: bool
     is_copied: bool
-    ask: Ask | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,15 +83,15 @@ class FileSelection:
         step += "; once this version is published, that needs a new one"
         if all(map(_is_needed, self.unintended)):
             step = "make sure that your upload has them, or leave them out with --exclude PATTERN"
-        return [Reason("unintended-files", fact, step)]
+        return [Reason(UNINTENDED_FILES, fact, step)]
 
 
 def select_files(location: Location, options: SelectionOptions, on_note: OnNote) -> FileSelection:
     """Return the files to release, and report their number, their size and what is left out.
 
     Raises:
-        OperatingError: PUBLISH-01 no model would be left, or a private file would be released; PUBLISH-09 the user
-            chose to stop; FILE-nn.
+        OperatingError: PUBLISH-01 no model would be left, or a private file would be released; GATE-05 a file may hold
+            a secret, and no pattern decides on it; FILE-nn.
     """
     entries = list_entries(location, skip=is_metadata)
     names = [entry.name for entry in entries]
@@ -106,8 +107,9 @@ def select_files(location: Location, options: SelectionOptions, on_note: OnNote)
     optional = [file for file in unintended if not _is_needed(file)]
     if not options.is_copied:
         _refuse_private(location, set(names).difference(excluded))
+        _refuse_secrets(undecided)
     dropped = list[str]()
-    if optional and (options.is_copied or _is_declined(options.ask, optional, len(names) - len(excluded), on_note)):
+    if optional and options.is_copied:
         dropped = [file.name for file in optional]
         _check_weights_remain(location, set(names).difference(excluded), optional)
         on_note(f"Left out {count_of(len(dropped), 'file')}: {describe_unintended(optional)}.")
@@ -139,23 +141,16 @@ def _is_needed(file: UnintendedFile) -> bool:
     return file.kind == IGNORED and is_model_file(file.name)
 
 
-def _is_declined(ask: Ask | None, files: Sequence[UnintendedFile], total: int, on_note: OnNote) -> bool:
-    """Return whether the user wants the unintended files left out. Without ``ask`` they stay."""
-    if ask is None:
-        return False
-
-    def expand(answer: str) -> str | None:
-        return next((word for word in _ANSWERS if answer.lower() in (word, word[0])), None)
-
-    def check(answer: str) -> str | None:
-        return None if expand(answer) else "Answer yes to leave them out, no to release them, or stop."
-
-    verb = "looks" if len(files) == 1 else "look"
-    on_note(f"{len(files):,} of {count_of(total, 'file')} {verb} unintended: {describe_unintended(files)}.")
-    answer = expand(ask("Leave these files out of the release (yes, no or stop)", check))
-    if answer not in ("yes", "no"):
-        refuse("PUBLISH-09", "you stopped the publication, and nothing was sent")
-    return answer == "yes"
+def _refuse_secrets(undecided: Collection[str]) -> None:
+    """Refuse the files that may hold secrets. A pattern that drops or keeps such a file is the user's decision."""
+    secrets = list_secrets(undecided)
+    if not secrets:
+        return
+    groups = dict.fromkeys(UnintendedFile(name, SECRET).group for name in secrets)
+    drop = join_words(word for group in groups for word in ("--exclude", format_drop_pattern(group)))
+    keep = join_words(word for group in groups for word in ("--exclude", format_keep_pattern(group)))
+    step = f"move them out of the folder, or leave them out with {drop}; if they are not secret, keep them with {keep}"
+    refuse("GATE-05", describe_secrets(secrets), step)
 
 
 def _check_weights_remain(location: Location, names: Collection[str], dropped: Sequence[UnintendedFile]) -> None:

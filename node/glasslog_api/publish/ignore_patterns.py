@@ -54,9 +54,14 @@ class Patterns:
         return unused
 
 
+def format_drop_pattern(name: str) -> str:
+    """Return the pattern that leaves out exactly one file, or one folder if the name ends with a slash."""
+    return "/" + re.sub(r"[][*?\\ ]", r"\\\g<0>", name)
+
+
 def format_keep_pattern(name: str) -> str:
-    """Return the pattern that keeps exactly one file."""
-    return "!/" + re.sub(r"[][*?\\ ]", r"\\\g<0>", name)
+    """Return the pattern that keeps exactly that file or folder."""
+    return "!" + format_drop_pattern(name)
 
 
 def _is_pattern(line: str) -> bool:

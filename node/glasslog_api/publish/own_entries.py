@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.file_listing import NO_DOWNLOAD
-from glasslog.claims.index.logged_releases import LoggedRelease, list_version
+from glasslog.claims.index.logged_releases import LoggedRelease, list_version, may_have_same_files, pair_release
 from glasslog.claims.index.typed_attestation import Claim
-from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.index.withdrawals import identify_weights, is_for_cause, list_attestations, list_withdrawals
 from glasslog.claims.verdict.version_check import check_version
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_reader.entry_claims import make_claims
 from glasslog_reader.lineage_rules_precheck import make_pending_entries
@@ -84,6 +86,24 @@ class OwnEntries:
         """Return the withdrawals for which ``verify`` would refuse a pin or a model attestation, if it were logged."""
         claims, (unsent,) = self.foresee(statement)
         return list_withdrawals(claims, unsent)
+
+    def find_withdrawn_files(self, statement: Statement) -> tuple[LoggedRelease, Claim[Withdrawal]] | None:
+        """Return a release of an unsent model attestation's files, and its withdrawal for cause.
+
+        There is none if a later release of these files stands, because the author has then endorsed them again (VD2).
+        """
+        claims, (unsent,) = self.foresee(statement)
+        model = cast("Claim[Model]", unsent)
+        works = list_attestations(claims, identify_weights(model))
+        releases = [cast("Claim[Release]", work) for work in works if isinstance(work.predicate, Release)]
+        paired = filter(None, (pair_release(claims.logged, release) for release in releases))
+        same = [released for released in paired if may_have_same_files(released.model, model)]
+        if not all(list_withdrawals(claims, released.release) for released in same):
+            return None
+        for released in reversed(same):
+            for withdrawal in filter(is_for_cause, claims.logged.withdrawing(released.release)):
+                return released, withdrawal
+        return None
 
     def list_releases(self, name: str, version: str) -> list[LoggedVersion]:
         """Return the releases of this name and version in log order."""

@@ -334,11 +334,31 @@ class ReleasePlan:
         Raises:
             OperatingError: PUBLISH-05.
         """
-        model = make_model(self.measured, name="model", evidence=cite_variants(self.measured))
-        statement, _ = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
-        for withdrawal in self.own.list_refusing(statement):
+        for withdrawal in self.own.list_refusing(self._attest_files()):
             fact = f"you withdrew these weights at log index {withdrawal.index} ({withdrawal.predicate.reason})"
             refuse("PUBLISH-05", fact, "publish other weights: `verify` would refuse this release")
+
+    def check_files_not_withdrawn(self) -> None:
+        """Refuse the files of a release that was withdrawn for cause: a new one would make its downloads verify again.
+
+        Raises:
+            OperatingError: PUBLISH-05.
+        """
+        if self.earlier is not None:
+            return  # the command is only repeated
+        if (found := self.own.find_withdrawn_files(self._attest_files())) is not None:
+            released, withdrawal = found
+            fact = (
+                f"you withdrew these files as {released.title} at log index {withdrawal.index} "
+                f"({withdrawal.predicate.reason}), and a new release would make its downloads verify again"
+            )
+            step = "correct what they were withdrawn for; or, to publish them as they are, add --again"
+            refuse("PUBLISH-05", fact, step)
+
+    def _attest_files(self) -> Statement:
+        model = make_model(self.measured, name="model", evidence=cite_variants(self.measured))
+        statement, _ = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
+        return statement
 
     def _refuse_change(self, what: str) -> None:
         assert self.earlier is not None, "only an earlier release can differ"

@@ -30,6 +30,7 @@ from glasslog_api.arguments import (
 )
 from glasslog_api.attest.origin_request import check_operation
 from glasslog_api.publish.assembly import PublishRequest, assemble
+from glasslog_api.publish.confirmation import confirm_warnings, note_unconfirmed
 from glasslog_api.publish.datasets import ReleaseDatasets, list_given
 from glasslog_api.publish.destinations.base import Destination
 from glasslog_api.publish.destinations.delivery import deliver, describe_copy, name_copy, open_destination
@@ -50,7 +51,6 @@ from glasslog_api.publish.submission import (
     adapting_next_steps,
     open_session,
 )
-from glasslog_api.publish.terms_check import confirm_terms
 from glasslog_api.publish.unintended_files import UnintendedFile
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.start.facts import describe_evaluation
@@ -130,7 +130,7 @@ class Publication:
         return asdict(self) | {"warnings": [warning.to_dict() for warning in self.warnings]}
 
 
-@python_interface({"--eval": "evaluations={}"})
+@python_interface({"--eval": "evaluations={}", "--yes": "confirm=lambda *_: 'yes'"})
 def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     model: StrPath,
     *,
@@ -169,6 +169,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     operation: str | None = None,
     teacher: OneOrMany | None = None,
     evaluator: OneOrMany | None = None,
+    again: bool = False,
 ) -> Publication:
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -193,11 +194,12 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         policy, log: A trust policy that the proof must satisfy; where to read the log. Default: context; the node.
         dry_run, timeout: Send and write nothing, and return what would become public; seconds to wait for the log.
         as_is, waive: Skip the pre-submission check for secrets and typos; ignore its findings with these IDs.
-        ask, confirm: Prompts for a dataset's missing source or licence, for files that look unintended, and for terms.
+        ask, confirm: Prompts for a dataset's missing source or licence; for warnings, which stop it without a yes.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
         operation: A step after the run that cannot be checked, as in ``attest_model``; the link is then self-reported.
         teacher, evaluator: Models whose outputs did, or did not, affect the updates: weights, attestations or names.
+        again: Publish files that you withdrew for cause. Their earlier downloads then verify again.
 
     Returns:
         The attestations with their log indices, and where the proof and the copy are.
@@ -217,7 +219,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         session = _connect(stack, node, token_file, log, policy, timeout, dry_run=dry_run)
         location, notes, is_copied = resolve(model), NoteCollector(on_note), to is not None
         destination, output = _open_outputs(location, to, proof, notes)
-        options = SelectionOptions(_exclude(project, exclude), follow_links, is_copied, None if dry_run else confirm)
+        options = SelectionOptions(_exclude(project, exclude), follow_links, is_copied)
         request = PublishRequest(
             location=location,
             **facts,
@@ -237,6 +239,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             on_progress=on_progress or ignore_progress,
             on_note=notes,
             confirm=confirm,
+            again=again,
             files=select_files(location, options, notes),
             operation=operation,
             run=_list_runs(run),
@@ -307,9 +310,12 @@ def _release(
     planned = assembled.planned
     pending = [item for item in planned if item.logged is None]
     copied = None if destination is None else name_copy(destination.text, copy)
+    warnings += assembled.warnings
+    if pending and dry_run and request.confirm is None:
+        note_unconfirmed(warnings, notes)
     if session is not None and not dry_run:
-        if pending and request.confirm is not None:
-            confirm_terms(assembled.warnings, request.confirm)
+        if pending:
+            confirm_warnings(warnings, request.confirm)
         if destination is not None:
             destination.prepare()
         session.send(pending, as_is=request.as_is, waivers=request.waivers)
@@ -328,7 +334,7 @@ def _release(
         dry_run=dry_run,
         gaps=assembled.gaps,
         notes=tuple(notes.lines),
-        warnings=(*warnings, *assembled.warnings),
+        warnings=tuple(warnings),
         proof=f"{destination.text}/{copy.proof_name}" if destination is not None and output.is_skipped else str(output),
         attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
         size=sum(file.size for file in measured.files),

@@ -10,10 +10,8 @@ from glasslog.claims.lineage.prohibitions import Breach, ProhibitedUse, list_pro
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.training import ModelRole, TrainingRun, read_role
-from glasslog_api.arguments import Ask
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.result import Reason
-from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_reader.lineage_rules_precheck import Problem, precheck
 
@@ -59,21 +57,6 @@ def _describe(prohibited: ProhibitedUse, author: str, *, is_sent: bool) -> Reaso
             elif is_sent:
                 step = f"withdraw attestation {use.by.id.hex()} as an error, then {step}"
             return Reason(_ROLE_NOT_STATED, fact, step)
-
-
-def confirm_terms(warnings: Sequence[Reason], confirm: Ask) -> None:
-    """Ask whether to publish despite the warnings about terms, if there are any.
-
-    Raises:
-        OperatingError: PUBLISH-09, the answer is no.
-    """
-    about_terms = [warning for warning in warnings if warning.code in (_PROHIBITED, _ROLE_NOT_STATED)]
-    if about_terms and confirm("Publish despite these terms (y/N)", _check_answer).lower() not in ("y", "yes"):
-        refuse("PUBLISH-09", "you stopped the publication, and nothing was sent", about_terms[0].next_step)
-
-
-def _check_answer(text: str) -> str | None:
-    return None if text.lower() in ("", "y", "yes", "n", "no") else "Answer yes or no."
 
 
 def list_unasked_conflicts(

@@ -6,15 +6,17 @@ import re
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 
+from glasslog.gate.rejections_and_waivers import format_waivers, make_waiver
 from glasslog_artifacts.files.file_roles import find_checkpoint, is_training_state
 from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_artifacts.weights.weight_variants import is_weights_file
+from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 
-CHECKPOINT, IGNORED, UNFINISHED = "checkpoint", "gitignored", "unfinished-download"
+CHECKPOINT, IGNORED, SECRET, UNFINISHED = "checkpoint", "gitignored", "secret", "unfinished-download"
 _NAMES_SHOWN = 6
 _DESCRIPTIONS = {
-    "secret": "possible secrets",
+    SECRET: "possible secrets",
     CHECKPOINT: "training checkpoints",
     "training-state": "training state and logs",
     UNFINISHED: "unfinished downloads",
@@ -77,7 +79,7 @@ def find_unintended(names: Iterable[str], is_ignored: Callable[[str], bool]) -> 
 def _classify(name: str) -> str | None:
     *folders, last = name.split("/")
     if _SECRET.fullmatch(last) or not _SECRET_FOLDERS.isdisjoint(folders) or is_private_record(name):
-        return "secret"
+        return SECRET
     if any(find_checkpoint(f"{folder}/") for folder in folders):
         return CHECKPOINT
     if is_training_state(last) or not _LOG_FOLDERS.isdisjoint(folders):
@@ -87,6 +89,32 @@ def _classify(name: str) -> str | None:
     if _TEMPORARY.fullmatch(last) or not _TEMPORARY_FOLDERS.isdisjoint(folders):
         return "temporary"
     return None
+
+
+def list_secrets(names: Iterable[str]) -> list[str]:
+    """Return the names that suggest a key or a password."""
+    return sorted(name for name in names if _classify(name) == SECRET)
+
+
+def describe_secrets(secrets: Collection[str]) -> str:
+    """Say why these files stop a command."""
+    return (
+        f"the model has {list_names(secrets)}, which may hold secrets. The log would keep each name and digest for "
+        "good, and a digest confirms a guessed password"
+    )
+
+
+def refuse_secrets(names: Iterable[str], waivers: Collection[str], how_to_drop: str) -> None:
+    """Refuse the files of a pin or a model attestation that may hold secrets, unless the caller waives that finding.
+
+    Raises:
+        OperatingError: GATE-05.
+    """
+    secrets = list_secrets(names)
+    waiver = make_waiver("secret files", secrets)  # a further file needs a new decision
+    if secrets and waiver not in waivers:
+        keep = " ".join(format_waivers([waiver]))
+        refuse("GATE-05", describe_secrets(secrets), f"{how_to_drop}; if they are not secret, add {keep}")
 
 
 def is_private_record(name: str) -> bool:

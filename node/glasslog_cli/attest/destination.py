@@ -1,15 +1,18 @@
 """The options and code that print, write, spool or submit a command's attestations.
 
 A command that attests has a parameter ``to``, which ``with_destination`` expands into options, and ends with ``emit``.
-Nothing leaves the machine unless ``--node`` or GLASSLOG_NODE names a node; a context never does.
+Nothing leaves the machine unless ``--node`` names a node, or GLASSLOG_NODE does and there is no ``-o``. A context sends
+only an urgent attestation: a withdrawal or a compromise notice.
 """
 
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import wraps
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Protocol
@@ -20,8 +23,8 @@ from glasslog.text.plurals import count_of
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, Waivers, with_options
 from glasslog_cli.output import print_document, print_error, print_json, print_line, print_lines, print_text
 from glasslog_cli.verdicts import print_with_verdict
-from glasslog_host.contexts import PolicyUsed, resolve_node
-from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.contexts import PolicyUsed, resolve_node, resolve_token_file
+from glasslog_host.errors import OperatingError, TemporaryError, as_operating
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.submission.node_address import NodeAddress as Address
@@ -31,11 +34,14 @@ if TYPE_CHECKING:
     from glasslog.encoding.statement import Statement
     from glasslog.gate.rejections_and_waivers import Waive
     from glasslog_api.attest.attestation_lookup import LookupSources
-    from glasslog_lab.client import Receipt
+    from glasslog_lab.client import Client, Receipt
 
 
 PUBLISHABLE = ("hyperparameters", "environment", "seed")
 _SPOOL_PATIENCE_SECONDS = 60.0  # a spool may hold more than the node accepts at once
+_URGENT_SECONDS = 600.0  # as long as `withdraw` waits by default
+_POLL_SECONDS = 10
+_VARIABLES = {"node": "GLASSLOG_NODE", "spool": "GLASSLOG_SPOOL"}
 EXIT_LEFT = 1
 
 Output = Annotated[
@@ -113,7 +119,43 @@ class Destination:
 
 def with_destination(command: Callable[..., None]) -> Callable[..., None]:
     """Replace a command's parameter ``to`` with the options of ``Destination``."""
-    return with_options(command, "to", Destination)
+
+    @wraps(command)
+    def run(*, to: Destination, **others: object) -> None:
+        command(to=_without_environment(to) if to.output is not None else to, **others)
+
+    return with_options(run, "to", Destination)
+
+
+def _without_environment(to: Destination) -> Destination:
+    """Return a destination with only the node and the spool of the command line.
+
+    A file may be the first step of sealing an attestation, which a variable must not put into the log in clear.
+    """
+    if "node" in to.from_environment:
+        to = replace(to, node=None)
+    if "spool" in to.from_environment:
+        to = replace(to, spool=None)
+    return to
+
+
+def choose_urgent_destination(to: Destination) -> Destination:
+    """Return the destination of a withdrawal or a compromise notice, which protects nobody until it is logged.
+
+    Raises:
+        OperatingError: CLIENT-03 there is no destination and no default node.
+    """
+    if "spool" in to.from_environment:
+        to.from_environment.remove("spool")
+        to = replace(to, spool=None)
+    if to.is_named:
+        return to
+    node = resolve_node()
+    if node is None:
+        step = "add --node with your node's config.toml, or write it to a file with -o FILE"
+        raise OperatingError("CLIENT-03", "no node is given, so nothing was logged", step)
+    token_file = resolve_token_file(to.token_file, node)
+    return replace(to, node=node.value, token_file=None if token_file is None else token_file.path)
 
 
 def emit(
@@ -121,12 +163,14 @@ def emit(
     to: Destination,
     *,
     apart: bool = False,
+    is_urgent: bool = False,
     beside: Mapping[str, Any] | None = None,
     check_rules: Callable[[Sequence[Statement], str | None], Sequence[str]] | None = None,
 ) -> None:
     """Check attestations, then print, write, spool or submit them as the options say.
 
     With ``apart`` each attestation is its own submission, so repeating some of them later logs nothing twice.
+    With ``is_urgent``, sending to a node succeeds only once the log has them, and exits with 75 after a timeout.
     ``beside`` adds fields to the ``--json`` object. ``check_rules`` replaces ``list_warnings``, and may raise.
 
     If attestations go nowhere else, standard output has only them, so that it can be piped; ids and next steps go to
@@ -140,7 +184,7 @@ def emit(
     """
     from glasslog.encoding.statement import encode_statement
     from glasslog.errors import ProtocolError
-    from glasslog_api.attest.submission import check_citations, list_warnings
+    from glasslog_api.attest.submission import check_citations
     from glasslog_host.entry_preview import describe_item
 
     if not statements:
@@ -159,11 +203,11 @@ def emit(
     if to.show_public:
         _show(items, to, beside or {})
         return
-    for line in (check_rules or list_warnings)(statements, to.node):
+    for line in _check_rules(statements, to) if check_rules is None else check_rules(statements, to.node):
         print_error(line)
     if to.output is not None:
         write_output(to.output, _format(to.output.suffix.lower(), statements, items))
-    receipts = _send(items, to, apart=apart)
+    receipts = _send(items, to, apart=apart, is_urgent=is_urgent)
     _report_implicit_destination(receipts, to)
     if to.as_json:
         described = [describe_item(item) for item in items]
@@ -177,6 +221,13 @@ def emit(
         print_document(text)
     for line in _lines(items, receipts, to):
         (print_error if is_printed else print_line)(line)
+
+
+def _check_rules(statements: Sequence[Statement], to: Destination) -> list[str]:
+    from glasslog_api.attest.submission import list_warnings
+
+    is_sending = to.node is not None or to.spool is not None
+    return list_warnings(statements, to.node, waivers=_read_waivers(to) if is_sending and not to.as_is else None)
 
 
 def check_items(items: Sequence[bytes], to: Destination) -> None:
@@ -200,15 +251,22 @@ def _read_waivers(to: Destination) -> frozenset[str]:
 
 
 def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -> None:
-    """Say once that attestations were submitted or spooled only because an environment variable is set."""
-    if "node" in to.from_environment and any(receipt.taken for receipt in receipts):
-        variable, done = "GLASSLOG_NODE", f"submitted to the permanent log through {to.node}"
+    """Say once what an environment variable did: that it submitted or spooled attestations, or that it did not."""
+    variables = [variable for name, variable in _VARIABLES.items() if name in to.from_environment]
+    if not variables:
+        return
+    if to.output is not None:
+        if to.node is not None or to.spool is not None:
+            return
+        note = f"nothing was sent, because {' and '.join(variables)} cannot submit what is written with -o"
+    elif "node" in to.from_environment and any(receipt.taken for receipt in receipts):
+        note = f"submitted to the permanent log through {to.node}, because GLASSLOG_NODE is set"
     elif "spool" in to.from_environment and to.node is None:
-        variable, done = "GLASSLOG_SPOOL", f"queued for submission in {to.spool}"
+        note = f"queued for submission in {to.spool}, because GLASSLOG_SPOOL is set"
     else:
         return
     to.from_environment.clear()
-    print_error(f"note: {done}, because {variable} is set. To only write a file, unset it and use -o FILE")
+    print_error(f"note: {note}")
 
 
 class PrintableResult(Protocol):
@@ -258,7 +316,7 @@ def check_destination(to: Destination, *beside: Path | None) -> None:
     if to.waive:
         _read_waivers(to)
     if to.wait and to.node is None and not to.show_public:
-        raise OperatingError("EMIT-02", "--wait needs a node")
+        raise OperatingError("EMIT-02", "--wait needs a node" + (" on the command line" if to.output else ""))
     for path in (None if to.show_public else to.output, *beside):
         if path is not None and not path.absolute().parent.is_dir():
             fact = f"cannot write {path}: there is no folder {path.parent}"
@@ -293,13 +351,38 @@ def _format(suffix: str, statements: Sequence[Statement], items: Sequence[bytes]
     return (texts[0] if len(texts) == 1 else "[" + ",\n".join(texts) + "]").encode() + b"\n"
 
 
-def _send(items: Sequence[bytes], to: Destination, *, apart: bool) -> list[Receipt]:
+def _send(items: Sequence[bytes], to: Destination, *, apart: bool, is_urgent: bool) -> list[Receipt]:
     if to.node is None and to.spool is None:
         return []
     from glasslog_lab.client import Client
 
     with _using_spool(), Client(to.node, token_file=to.token_file, spool=to.spool) as client:
-        return client.submit_encoded(items, wait=to.wait, apart=apart, as_is=to.as_is, waive=to.waive)
+        if not is_urgent:
+            return client.submit_encoded(items, wait=to.wait, apart=apart, as_is=to.as_is, waive=to.waive)
+        receipts = client.submit_encoded(items, apart=apart, as_is=to.as_is, waive=to.waive)
+        return [_await_urgent(client, receipt, to) if receipt.taken else receipt for receipt in receipts]
+
+
+def _await_urgent(client: Client, receipt: Receipt, to: Destination) -> Receipt:
+    """Return the receipt of an accepted submission once it is published.
+
+    Raises:
+        TemporaryError: EMIT-03 it was not published in time.
+    """
+    deadline = time.monotonic() + _URGENT_SECONDS
+    state = client.state(receipt.submission)
+    while state is not None and state["state"] != "published":
+        if time.monotonic() >= deadline:
+            fact = f"the node accepted the attestation, but the log does not have it after {_URGENT_SECONDS:g} s"
+            why = format_command("node", "status", why=True, node=to.node)
+            if receipt.publisher is not None:
+                why = format_command("publisher", "status")
+            raise TemporaryError("EMIT-03", fact, f"see why with `{why}`, then run the same command again")
+        state = client.state(receipt.submission, _POLL_SECONDS)
+    published = client.follow(receipt.submission)
+    if published is None:
+        raise TemporaryError("EMIT-03", "the node has lost the attestation")
+    return replace(published, ids=receipt.ids)
 
 
 def submit_spool(

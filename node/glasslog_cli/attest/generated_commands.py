@@ -33,11 +33,11 @@ from glasslog.predicates.schema import (
 )
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.attest.references import References, can_be_inherited
-from glasslog_cli.attest.destination import Destination, emit, with_destination
+from glasslog_cli.attest.destination import Destination, choose_urgent_destination, emit, with_destination
 from glasslog_cli.attest.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
 from glasslog_cli.options import LookedUpIn, TrustedIn, location_option
 from glasslog_cli.output import print_document, print_error
-from glasslog_host.contexts import ADDRESS_PREFIXES
+from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_node
 from glasslog_host.errors import OperatingError, refuse
 
 Subjects = Annotated[
@@ -84,6 +84,11 @@ _NO_STATISTICS = {
     },
 }
 _INQUIRY = {"access": "metadata", "method": {"name": "inquiry"}, **_NO_STATISTICS}
+_URGENT = (Withdrawal, CompromiseNotice)
+_ABOUT_URGENCY = (
+    "Without -o, --spool or --dry-run, it is sent to your node, by default the context's. The command then waits until "
+    "the log has it, and exits with 75 after ten minutes."
+)
 _ABOUT_INQUIRIES = (
     "For an accusation or a refusal, give the outcome inconclusive, and leave out the method and all numbers."
 )
@@ -116,6 +121,8 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
         if template:
             print_document(format_template(predicate) + (f"\n# {_ABOUT_INQUIRIES}\n" if predicate is Finding else ""))
             return
+        if predicate in _URGENT:
+            to = choose_urgent_destination(to)
         references = References(to.find_sources(log, policy))
         own = {} if facts is None else read_facts(facts)
         if predicate is Withdrawal and members["member_target"]:
@@ -139,7 +146,7 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
             print_error(f"copied from {(about or [])[0]}: {', '.join(sorted(taken))}")
         for word in references.list_unrelated(predicate, subjects):
             print_error(f"warning: {word} shares no subject with this release")
-        emit([statement], to)
+        emit([statement], to, is_urgent=predicate in _URGENT)
 
     *parameters, _ = inspect.signature(command, eval_str=True).parameters.values()
     parameters = [
@@ -168,6 +175,8 @@ def _find_own_key(node: str | None, fields: Mapping[str, object], *, is_named: b
     """Return a node's name, and the digest of its current key for the ``use`` among a compromise notice's fields."""
     if is_named or "key" in fields:
         refuse("ATTEST-02", "--own-key is given together with a key or a subject", "leave out one of them")
+    if node is None and (default := resolve_node()) is not None:
+        node = default.value
     if node is None or node.startswith(ADDRESS_PREFIXES):
         refuse("CLIENT-03", "--own-key reads the node's own files", "give --node the node's configuration file")
     if fields.get("use") not in ("blocks", "receipts"):
@@ -208,7 +217,12 @@ def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: A
 def _describe(predicate: type[Predicate]) -> str:
     shows = f"Shows: {predicate.SHOWS}\n\nDoes not show: {predicate.DOES_NOT_SHOW}\n\nSubjects: {predicate.SUBJECTS}"
     first = (predicate.__doc__ or predicate.label()).strip().split("\n", maxsplit=1)[0]
-    return "\n\n".join([first, *([_ABOUT_INQUIRIES] if predicate is Finding else []), shows])
+    paragraphs = [first]
+    if predicate is Finding:
+        paragraphs.append(_ABOUT_INQUIRIES)
+    if predicate in _URGENT:
+        paragraphs.append(_ABOUT_URGENCY)
+    return "\n\n".join([*paragraphs, shows])
 
 
 def _fits_in_option(kind: ValueKind) -> bool:

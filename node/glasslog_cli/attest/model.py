@@ -145,6 +145,8 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
                 node=to.node,
                 token_file=to.token_file,
                 spool=to.spool,
+                as_is=to.as_is,
+                waive=to.waive,
                 dry_run=True,
                 on_progress=on_progress if is_slow_or_watched else None,
                 on_note=print_error,

@@ -91,9 +91,8 @@ def _add_recorded_commit(parent: str, path: Path) -> str:
 def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | bytes]:
     """Return the reference to a run's base model, plus that model's weights or, failing that, its content root."""
     from glasslog_api.attest.attestation_lookup import find_statements
-    from glasslog_api.attest.base_check import choose_cited_commit
+    from glasslog_api.attest.base_check import choose_cited_commit, cite_base_commit
     from glasslog_api.attest.run_input_hashing import measure_base
-    from glasslog_api.parts.model_cards import cite_hub_base
     from glasslog_artifacts.files.locations import is_url, resolve
     from glasslog_artifacts.weights.reading_versions import is_weights
     from glasslog_lab.derivation.tensor_reader import Weights
@@ -108,7 +107,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
         root, measured = measure_base(location, on_progress)
     pin = choose_cited_commit(location, root, places)
     is_pinned = pin is not None and pin.kind == "model"
-    cited = cite_hub_base(location, pin, root) if pin and is_pinned else Resource(digest={TENSORS: root})
+    cited = cite_base_commit(location, pin, root, places) if pin and is_pinned else Resource(digest={TENSORS: root})
     return cited, Weights(location, measured)
 
 

@@ -116,10 +116,11 @@ _FollowOption = Annotated[
     bool, typer.Option("--follow-links", help="Read a link to a file outside the folder as that file.")
 ]
 _YesOption = Annotated[
+    bool, typer.Option("--yes", help="Publish despite warnings, such as of a withdrawn base or of its terms.")
+]
+_AgainOption = Annotated[
     bool,
-    typer.Option(
-        "--yes", help="Do not ask about terms, or about files that look unintended. Without --to, those are released."
-    ),
+    typer.Option("--again", help="Publish files that you withdrew for cause. Their earlier downloads verify again."),
 ]
 _LogOption = Annotated[str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")]
 _DryRunOption = Annotated[
@@ -138,8 +139,8 @@ NodeOption = Annotated[
 
 @with_headings(
     {
-        "Release": "name license description evaluation harness fingerprint main proof",
-        "Files": "exclude to follow_links yes",
+        "Release": "name license description evaluation harness fingerprint main proof yes again",
+        "Files": "exclude to follow_links",
         "Lineage": "run no_run base base_publisher adapter operation teacher evaluator data data_source data_license "
         "answerable contact",
         "Node and log": "node token_file policy log as_is waive timeout",
@@ -172,6 +173,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     to: _ToOption = None,
     follow_links: _FollowOption = False,
     yes: _YesOption = False,
+    again: _AgainOption = False,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
     node: NodeOption = None,
     token_file: TokenOption = None,
@@ -190,7 +192,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     glasslog.proof into the model's folder, so that anyone can check a download with `glasslog verify`.
 
     The log is permanent: preview with --dry-run. Nothing is sent if the attestations contradict each other or the log,
-    and running the command again logs nothing twice.
+    or after a warning that you have not accepted. Running the command again logs nothing twice.
     """
     from glasslog_api.publish.release import publish
 
@@ -224,7 +226,8 @@ def command(  # noqa: PLR0913  one parameter for each option
             timeout=timeout,
             waive=waive,
             ask=ask,
-            confirm=None if yes else ask,
+            confirm=_answer_yes if yes else ask,
+            again=again,
             operation=operation,
             teacher=teacher,
             evaluator=evaluator,
@@ -244,6 +247,10 @@ def command(  # noqa: PLR0913  one parameter for each option
     print_lines(describe_publication(publication, verbose=verbose))
     policy = policy or _find_other_policy(node)
     print_lines(_describe_next(publication, model, policy, follow_links=follow_links))
+
+
+def _answer_yes(_question: str, _check: Callable[[str], str | None]) -> str:
+    return "yes"
 
 
 @contextmanager

@@ -194,7 +194,7 @@ class Life:
     def _release(self, model, others):
         """Declare a model's inputs, and publish it. A lab that is stopped for a true reason logs its run anyway."""
         publish = ["publish", model.name, "--name", f"{model.name}@1", "--license", "MIT", "--no-fingerprint"]
-        publish += ["--run", f"{model.name}.run", "--json"]
+        publish += ["--run", f"{model.name}.run", "--json", "--yes"]
         base = [] if model.base is None else ["--base", self._name_model(model.base)]
 
         # The Python recorder knows only a records root, so another author's dataset is cited through `attest run`.

@@ -357,6 +357,8 @@ class Sequence:
                 proof=self.top / f"{title}.proof",
                 timeout=TIMEOUT_SECONDS,
                 on_progress=self.call_once(meanwhile, author),
+                confirm=lambda *_: "yes",  # the readers must cope with a withdrawn base, too
+                again=True,
             )
         except glasslog.OperatingError as error:
             self.say(f"  {error.code}")

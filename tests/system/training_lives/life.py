@@ -190,6 +190,7 @@ class Life:
         words += [f"--adapter={source.folder}" for source in checkpoint.sources]
         words += ["--operation", "average"] if checkpoint.sources else []
         words += [] if checkpoint.base is None else ["--base", checkpoint.base.folder]
+        words += ["--yes"]  # a job may have started from weights that no journal explains
         if self._succeed(
             "publish", checkpoint.folder, *words, "--no-fingerprint", *NODE, may_fail=checkpoint.weights.swap
         ):
