@@ -87,6 +87,7 @@ class CaseFolder:
         """State a data set as its owner would, and log that."""
         stated = data.with_suffix(f".{name}.json")
         index = data.with_suffix(".records")
+        index.unlink(missing_ok=True)  # the command replaces no index of another root
         secret = Path(f"{index}.secret")
         if "--plain" not in options and not secret.exists():  # the same each time: 5 of 100 draws miss the share
             write_private(secret, sha256(data.name.encode()).hexdigest().encode())

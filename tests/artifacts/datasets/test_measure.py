@@ -423,6 +423,7 @@ def run(command: str, *arguments: object, ok: bool = True) -> str:
 
 
 def attest(data: Path, *arguments: str) -> dict[str, Any]:
+    (data.parent / "index").unlink(missing_ok=True)  # the command replaces no index of another root
     said = run("attest", data, "--index", data.parent / "index", "--source", "synthetic", "--json", *arguments)
     statement: dict[str, Any] = json.loads(said)["statements"][0]["statement"]
     (data.parent / "statement.json").write_text(json.dumps(statement))

@@ -36,6 +36,7 @@ def run(command: str, *arguments: object) -> str:
 
 def attest(path: Path, *arguments: object) -> dict[str, Any]:
     """State a data set; its index is ``index`` and its statement ``statement.json`` beside it."""
+    (path.parent / "index").unlink(missing_ok=True)  # the command replaces no index of another root
     where = ["--index", path.parent / "index", "--source", "synthetic", "--plain", "--json"]
     said = run("attest", path, *where, *arguments)
     assert said.startswith("{"), said

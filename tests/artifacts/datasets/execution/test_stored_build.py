@@ -143,7 +143,7 @@ def test_a_changed_corpus_is_indexed_from_its_unchanged_groups(monkeypatch: pyte
     for number, change in enumerate(changes):
         before = corpus.list_groups()
         change()
-        assert corpus.attest(corpus.url).raw_statement == corpus.attest("alone.records").raw_statement
+        assert corpus.attest(corpus.url).raw_statement == corpus.attest(f"alone-{number}.records").raw_statement
         assert len(corpus.list_groups().items() - before.items()) == min(number, 1)
     before = corpus.list_groups()
     corpus.attest(corpus.url, cache=False)
