@@ -12,7 +12,7 @@ from glasslog.encoding.codec import is_name
 from glasslog.errors import DecodeError
 from glasslog.trust.policy import WITNESS_TYPES
 
-WITNESSES_MAX = 16  # so that two keys each, plus the largest quorum, fit in a checkpoint that standard clients accept
+WITNESSES_MAX = 16  # so that two keys each, plus 33 validators, fit in a checkpoint that standard clients accept (N4)
 KEYS_MAX = 2
 
 

@@ -131,11 +131,14 @@ class Member:
         return f"\N{EM DASH} {name} {base64(key_id + signature)}\n"
 
     def _sign_subtree(self, name, text, time):
-        origin, size, root = text.splitlines()
+        origin, size, root = text.splitlines()[:3]
         cosigner = bytes([len(name)]) + name.encode() + time.to_bytes(8)
         subtree = bytes([len(origin)]) + origin.encode() + bytes(8) + int(size).to_bytes(8) + b64decode(root)
         key, message = self.key(POST_QUANTUM), b"subtree/v1\n\0" + cosigner + subtree
-        return b64decode(KEPT_SIGNATURES.setdefault(digest(key.public + message).hex(), base64(key.sign(message))))
+        kept_as = digest(key.public + message).hex()
+        if kept_as not in KEPT_SIGNATURES:
+            KEPT_SIGNATURES[kept_as] = base64(key.sign(message))
+        return b64decode(KEPT_SIGNATURES[kept_as])
 
 
 def make_members(count=4, **fields):
@@ -170,8 +173,8 @@ def write_policy(members, earlier=()):
     return "".join(f"{line}\n" for line in lines).encode()
 
 
-def sign_lines(text, members, kinds=(LOG, COSIGN)):
-    """Return the validators' signature lines. ML-DSA is left out by default, because its lines are long."""
+def sign_lines(text, members, kinds=(LOG, COSIGN, POST_QUANTUM)):
+    """Return the validators' signature lines."""
     signers = enumerate(list_validators(members))
     return [each.sign_line(kind, text, SIGNED_AT + 100 * number) for number, each in signers for kind in kinds]
 

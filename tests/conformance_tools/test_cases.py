@@ -30,7 +30,7 @@ def test_generator_gives_the_published_bytes():
     assert items == PUBLISHED, "run `PYTHONPATH=tests .venv/bin/python -m conformance_tools.generate`"
     assert files == {path.stem: read_file(path.stem) for path in SUITE.glob("files/*")}
     assert len({item["name"] for item in items}) == len(items)
-    assert sum(path.stat().st_size for path in SUITE.rglob("*")) < 5_000_000
+    assert sum(path.stat().st_size for path in SUITE.rglob("*")) < 8_000_000  # half is ML-DSA signatures
 
 
 def test_generator_does_not_change_a_published_case(tmp_path):

@@ -255,12 +255,9 @@ def _satisfied(data: bytes, policy: str) -> None:
     Policy.parse(_octets(policy)).check(Note.parse(data))
 
 
-def tell_cosigners(note: bytes, finalizers: Iterable[Finalizer], bft: Bft) -> object:
-    ids = {line.key_id for line in Note.parse(note).lines}
-    post_quantum = {one.name: keys.mldsa44.key_id in ids for one, keys in zip(bft.members, bft.cosigners, strict=True)}
+def tell_cosigners(finalizers: Iterable[Finalizer]) -> object:
     return [
-        {"name": one.name, "role": "validator", "jurisdiction": one.jurisdiction}
-        | {"time": one.time * 1_000, "isPostQuantum": post_quantum[one.name]}
+        {"name": one.name, "role": "validator", "jurisdiction": one.jurisdiction, "time": one.time * 1_000}
         for one in finalizers
     ]
 
@@ -268,7 +265,7 @@ def tell_cosigners(note: bytes, finalizers: Iterable[Finalizer], bft: Bft) -> ob
 def _finalized(data: bytes, text: str) -> object:
     policy = _read_validators(text)
     head = verify_checkpoint(data, policy)
-    cosigners = tell_cosigners(data, head.finalized_by, policy.bft())
+    cosigners = tell_cosigners(head.finalized_by)
     return {**_checkpoint(head.checkpoint), "note": data, "cosigners": cosigners}
 
 
@@ -345,7 +342,7 @@ def _bundle(data: bytes, text: str, openings: bytes | None) -> object:
         "quorum": shown.quorum,
         "index": shown.index,
         "leaf": shown.leaf,
-        "cosigners": tell_cosigners(bundle.checkpoint, shown.finalized_by, bft),
+        "cosigners": tell_cosigners(shown.finalized_by),
         "validators": [
             {"name": one.name, "role": "validator", "jurisdiction": one.jurisdiction} for one in bft.members
         ],

@@ -93,7 +93,7 @@ def test_any_epochs_policy_leads_to_the_newest(world: VariedLog, copy: Copy) -> 
         "policy": policies[2],
         "quorum": 3,
         "validators": [tell_member(one) for one in world.membership.validators],
-        "cosigners": tell_cosigners(world.note, read_finalizers(Note.parse(world.note), bft), bft),
+        "cosigners": tell_cosigners(read_finalizers(Note.parse(world.note), bft)),
         "answers": [[tell_member(one) for one in world.membership.members]],
     }
     for answer in ask("log", [{**case, "calls": [["members"]]} for case in cases]):

@@ -9,11 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from glasslog.bundle.signers import find_signers
+from glasslog.bundle.verifier import read_finalizers
 from glasslog.codes import list_families
 from glasslog.crypto.checkpoint import Checkpoint, check_line
 from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, VerifierKey
 from glasslog.crypto.signed_note import Note, verify_note
-from glasslog.errors import DecodeError, ProofError, ProtocolError
+from glasslog.errors import DecodeError, ProofError, ProtocolError, UndecidedError
 from glasslog.ledger.membership import quorum_size
 from glasslog.trust.policy import Group, Policy
 from support.example_counts import few
@@ -205,12 +207,12 @@ def test_two_keys_of_one_validator_never_count_twice() -> None:
 
 
 def test_line_repeated_never_counts_twice() -> None:
-    assert POLICY.evaluate(keep((0, 0), (0, 1), (0, 1), (0, 1))).counted == 1
+    assert POLICY.evaluate(keep((0, 0), (0, 1), (0, 2), (0, 1), (0, 2))).counted == 1
 
 
 @given(st.sets(st.tuples(st.integers(0, 3), st.integers(0, 2)), min_size=1))
 def test_checkpoint_is_taken_with_a_log_and_a_quorum_of_distinct_validators(chosen: set[tuple[int, int]]) -> None:
-    validators = {validator for validator, which in chosen if which}
+    validators = {validator for validator in range(4) if {(validator, 1), (validator, 2)} <= chosen}
     wanted = len(validators) >= 3 and any(which == 0 for _, which in chosen)
     note = keep(*sorted(chosen))
     for strict in (False, True):
@@ -218,6 +220,29 @@ def test_checkpoint_is_taken_with_a_log_and_a_quorum_of_distinct_validators(chos
         assert evaluation.satisfied == wanted
         assert evaluation.counted == len(validators)
     assert evaluation.cosigned[len(evaluation.cosigned) - 1 :] in {("bft",), ()} or len(validators) < 3
+
+
+@pytest.mark.parametrize("kept", [1, 2], ids=["only-ed25519", "only-mldsa"])
+def test_validator_with_one_cosignature_does_not_count_and_is_named(kept: int) -> None:
+    note = keep(*[(validator, which) for validator in range(4) for which in (0, kept)])
+    with pytest.raises(ProofError, match="POLICY-02") as refusal:
+        POLICY.check(note)
+    assert all(label in refusal.value.fact for label in labels(4))
+    assert read_finalizers(note, POLICY.bft()) == ()
+    with pytest.raises(UndecidedError) as undecided:
+        find_signers(note, POLICY)
+    assert undecided.value.next_step == refusal.value.next_step, "updating the policy would not help"
+
+
+def test_forged_ed25519_cosignatures_cannot_redate_a_checkpoint() -> None:
+    """T7: whoever breaks Ed25519 has the genuine ML-DSA lines, and can put Ed25519 lines of any time beside them."""
+    signed_at = NOTE.lines[1].time
+    later = Note.parse(make_checkpoint(CHECKPOINT, make_validators(4), time=signed_at + 86_400))
+    redated = tuple([(NOTE if place % 3 == 2 else later).lines[place] for place in range(12)])
+    assert POLICY.evaluate(replace(NOTE, lines=redated)).counted == 0
+    with_spares = replace(NOTE, lines=NOTE.lines + later.lines[1::3])
+    assert POLICY.check(with_spares).counted == 4
+    assert {finalizer.time for finalizer in read_finalizers(with_spares, POLICY.bft())} == {signed_at}
 
 
 def test_unknown_cosigner_is_ignored_unless_strict() -> None:

@@ -148,13 +148,18 @@ def test_conflict_without_a_size_is_refused(body: bytes) -> None:
         read_size(body)
 
 
-@pytest.mark.parametrize("count", [4, 33, VALIDATORS_MAX])
-def test_witnessed_note_satisfies_the_log_s_policy_however_many_signed(count: int) -> None:
-    lines = tuple(line for number in range(16) for line in witness_lines(f"w.example/{number}"))
-    witnessed = add_cosignatures(note_of(count), lines)
+@pytest.mark.parametrize(
+    ("count", "witnesses_kept", "lines_kept"), [(4, 16, 32), (33, 16, 32), (49, 16, 32), (55, 16, 25), (64, 13, 13)]
+)
+def test_witnessed_note_keeps_both_cosignatures_of_a_quorum(count: int, witnesses_kept: int, lines_kept: int) -> None:
+    """N4: a node publishes the lines of 33 validators, or of a quorum if that is larger."""
+    signers = min(count, max(33, quorum_size(count)))
+    witnesses = [witness_lines(f"w.example/{number}") for number in range(16)]
+    witnessed = add_cosignatures(note_of(signers), witnesses)
+    added = [line for line in witnessed.lines if line.name.startswith("w.example/")]
     assert len(witnessed.lines) <= NOTE_LINES_MAX
-    assert witnessed.lines[-32:] == lines
-    assert make_policy(count).check(witnessed).counted >= quorum_size(count)
+    assert (len({line.name for line in added}), len(added)) == (witnesses_kept, lines_kept)
+    assert make_policy(count).check(witnessed).counted == signers
 
 
 # --- policies -----------------------------------------------------------------------------------------
@@ -174,7 +179,7 @@ def test_quorum_of_validators_and_witnesses_is_the_same_to_a_stranger() -> None:
     for signed in ((0, 1), (0, 1, 2), (1, 2, 3), (0, 1, 2, 3)):
         own = Note.parse(make_checkpoint(CHECKPOINT, [validators[number] for number in signed]))
         for chosen in [lines for count in range(4) for lines in combinations(single, count)]:
-            note = add_cosignatures(own, chosen)
+            note = add_cosignatures(own, [chosen])
             witnesses = {line.name for line in chosen}
             expected = len(signed) >= 3 and len(witnesses) >= 2
             assert policy.evaluate(note).satisfied is expected
@@ -198,7 +203,7 @@ def test_any_policy_counts_the_same_to_a_stranger(data: st.DataObject) -> None:
     lines += ["# who counts", f"  quorum {data.draw(st.sampled_from([*free, 'none']))}"]
     policy = ("\n".join(lines) + "\n").encode()
     signed = data.draw(st.sets(st.integers(0, 5)))
-    note = add_cosignatures(note_of(1), [witness_lines(f"w.example/{number}")[0] for number in sorted(signed)])
+    note = add_cosignatures(note_of(1), [witness_lines(f"w.example/{number}")[:1] for number in sorted(signed)])
     ours = Policy.parse(policy).evaluate(note)
     assert (ours.satisfied, set(ours.cosigned)) == judge(policy, note.format())
 
@@ -221,7 +226,7 @@ def test_proof_with_a_witnessed_checkpoint_convinces_who_asks_for_witnesses() ->
     log = SmallLog()
     log.append([f"entry {number}".encode() for number in range(300)])
     lines = tuple(line for number in range(2) for line in witness_lines(f"w.example/{number}", TIME, log.checkpoint))
-    witnessed = add_cosignatures(note_of(3, log.checkpoint), lines)
+    witnessed = add_cosignatures(note_of(3, log.checkpoint), [lines])
     proof = TlogProof(7, tuple(log.reader.inclusion_proof(7)), witnessed.format())
     assert TlogProof.parse(proof.format()).verify(hash_leaf(b"entry 7"), demanding(4, 3, 2)).satisfied
     with pytest.raises(ProofError, match="POLICY-02"):

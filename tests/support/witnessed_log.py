@@ -26,7 +26,7 @@ def cosign(data, **times):
     for name, at in (times or dict.fromkeys("ab", int(time.time()))).items():
         key, signature = make_key(name), Ed25519Key(seed(name)).sign(cosignature_v1_message(at, note.text))
         lines.append(NoteLine(key.name, key.key_id, at.to_bytes(8, "big") + signature))
-    return add_cosignatures(note, lines)
+    return add_cosignatures(note, [lines])
 
 
 class WitnessedReleases(ReleasedLog):

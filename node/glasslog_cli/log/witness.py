@@ -161,6 +161,7 @@ def check_note(data: bytes, where: str, rules: Policy) -> tuple[Checkpoint, list
     """
     note, checkpoint = read_checkpoint(data, where)
     evaluation = rules.evaluate(note)
+    evaluation.refuse_incomplete()
     if missing := _list_missing(rules, evaluation):
         raise UnconfirmedError("POLICY-02", f"the checkpoint lacks cosignatures: {missing}")
     rules.check(note)

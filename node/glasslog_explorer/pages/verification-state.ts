@@ -33,12 +33,11 @@ export function markChecked({ log, history }: Visit, coverage: Coverage, copies:
   const signers = isOperators
     ? say("site.checked.operator", { size: log.size })
     : say("site.checked.signers", { ...counts, places: { list: places, and: true } });
-  const postQuantum = log.cosigners.filter((cosigner) => cosigner.isPostQuantum).length;
   const checks = [
     !isOperators && say("site.checked.quorum", { quorum: log.quorum, size: log.size }),
     isOperators
-      ? postQuantum > 0 && say("site.checked.operator.post-quantum")
-      : say("site.checked.post-quantum", { count: postQuantum }),
+      ? say("site.checked.operator.post-quantum")
+      : say("site.checked.post-quantum", { count: log.cosigners.length }),
     describeWitnessed(log),
     say("site.checked.entries"),
     history !== "older" && say(`site.checked.history.${history}`),

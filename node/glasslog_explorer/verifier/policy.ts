@@ -13,12 +13,14 @@ import {
   readKey,
   type SignatureLine,
   type SignedNote,
+  timeOf,
   type VerifierKey,
   verifySignatureLine,
 } from "./signed-note.ts";
 import type { Member } from "./types.ts";
 
 const POLICY_BYTES_MAX = 1 << 20;
+export const BFT_GROUP = "bft";
 const EARLIER_KEYWORD = "#glasslog-earlier-epoch";
 /** A validator's name and jurisdiction, as its group is named. */
 export const VALIDATOR_LABEL = /^([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})$/;
@@ -115,6 +117,27 @@ export function verifyLines(note: SignedNote, keys: readonly VerifierKey[]): Map
   return verified;
 }
 
+/**
+ * Return the latest time with which each of a validator's cosigning keys has a line, or null. Nothing is verified.
+ * The times must be equal, or whoever can forge one kind of signature could redate a genuine checkpoint.
+ */
+export function findCosigningTime(note: SignedNote, keys: readonly VerifierKey[]): bigint | null {
+  const times = keys.map(({ label }) =>
+    note.lines.filter((line) => line.label === label).map((line) => timeOf(line.signature)),
+  );
+  const shared = times.flat().filter((time) => times.every((ofKey) => ofKey.includes(time)));
+  return shared.find((time) => shared.every((other) => other <= time)) ?? null;
+}
+
+/** Return the names of the cosigning keys of each validator that lacks one of its two cosignatures (VF1). */
+function listIncomplete(note: SignedNote, { groups, witnesses }: Policy): string[] {
+  return (groups.get(BFT_GROUP)?.members ?? []).flatMap((label) => {
+    const names = [`${label}/ed`, `${label}/pq`];
+    const keys = names.flatMap((name) => witnesses.get(name) ?? []);
+    return keys.length === names.length && findCosigningTime(note, keys) === null ? names : [];
+  });
+}
+
 /** Return whether these witnesses and groups, taken as satisfied, satisfy the policy's quorum. */
 export function isQuorum({ groups, quorum }: Policy, names: readonly string[]): boolean {
   const signed = new Set(["none", ...names]);
@@ -124,11 +147,17 @@ export function isQuorum({ groups, quorum }: Policy, names: readonly string[]): 
   return signed.has(quorum);
 }
 
-/** Check a checkpoint as C2SP says: one of the policy's logs signed it, and its quorum cosigned. */
+/**
+ * Check a checkpoint as C2SP says: one of the policy's logs signed it, and its quorum cosigned.
+ * Unlike a witness, a validator counts only with both of its cosignatures.
+ */
 export function satisfy(note: SignedNote, policy: Policy): void {
   const { origin } = readCheckpoint(note.text);
   const verified = verifyLines(note, [...policy.logs, ...policy.witnesses.values()]);
-  const signed = [...policy.witnesses].filter(([, key]) => verified.has(key)).map(([name]) => name);
+  const incomplete = listIncomplete(note, policy);
+  const signed = [...policy.witnesses]
+    .filter(([name, key]) => verified.has(key) && !incomplete.includes(name))
+    .map(([name]) => name);
   if (!policy.logs.some((key) => key.name === origin)) {
     throw new Refusal("other-network", `the policy is not for the log ${origin}`);
   }

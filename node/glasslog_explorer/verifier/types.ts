@@ -75,10 +75,9 @@ export interface EntryDate {
   isOperators: boolean;
 }
 
-/** A validator whose cosignature is valid; `time` is in milliseconds since 1970. */
+/** A validator whose two cosignatures are valid; `time` is in milliseconds since 1970. */
 export interface Cosigner extends Member {
   time: number;
-  isPostQuantum: boolean;
 }
 
 /** The trust anchor (U1): the text of a trust policy, and the network's genesis hash. */

@@ -1,6 +1,6 @@
 /** Parse the trust policy of an epoch's validators, and verify checkpoints against it (L10; U3). */
 
-import { readEarlierEpochs, readPolicy, VALIDATOR_LABEL, verifyLines } from "./policy.ts";
+import { findCosigningTime, readEarlierEpochs, readPolicy, VALIDATOR_LABEL, verifyLines } from "./policy.ts";
 import { exact, Refusal } from "./refusal.ts";
 import {
   type Checkpoint,
@@ -10,7 +10,6 @@ import {
   POST_QUANTUM,
   readCheckpoint,
   readNote,
-  timeOf,
   type VerifierKey,
   writeKey,
 } from "./signed-note.ts";
@@ -126,13 +125,12 @@ export function verifyNote(note: Uint8Array, validators: Validators, mayHaveOthe
     throw new Refusal("other-network", `the checkpoint is of ${checkpoint.origin}, the policy is for ${origin}`);
   }
   const cosigners = signers.flatMap(({ member, keys: [, ...cosigning] }): Cosigner[] => {
-    const times = cosigning.flatMap((key) => verified.get(key) ?? []).map((line) => Number(timeOf(line.signature)));
-    return times.length
-      ? [{ ...member, time: Math.max(...times) * 1000, isPostQuantum: verified.has(cosigning[1]) }]
-      : [];
+    const time = findCosigningTime(read, cosigning);
+    return time === null ? [] : [{ ...member, time: Number(time) * 1000 }];
   });
   if (cosigners.length < quorum) {
-    const fact = `${cosigners.length} of the policy's ${signers.length} validators signed, and ${quorum} are needed`;
+    const count = `${cosigners.length} of the policy's ${signers.length} validators`;
+    const fact = `${count} signed with both Ed25519 and ML-DSA, and ${quorum} are needed`;
     throw new Refusal("quorum", fact);
   }
   if (!signers.some((signer) => verified.has(signer.keys[0]))) {

@@ -1,13 +1,12 @@
 /** Enforce a trust policy that requires witnesses as well as validators (specs/protocol/witnessing.md, N7 and N8). */
 
 import { concat, fromUtf8, utf8 } from "./bytes.ts";
-import { isQuorum, type Policy, readPolicy, verifyLines } from "./policy.ts";
+import { BFT_GROUP, isQuorum, type Policy, readPolicy, verifyLines } from "./policy.ts";
 import { Refusal } from "./refusal.ts";
 import { readNote, timeOf } from "./signed-note.ts";
 import { readValidators, toPlainLines, type Validators } from "./validators.ts";
 
 export const WITNESSED_CHECKPOINT = "witnessed/checkpoint";
-const BFT_GROUP = "bft";
 
 /** `witnesses` is the policy without its validators, or null if it requires no witness. */
 export interface TrustPolicy {

@@ -25,6 +25,7 @@ from glasslog.errors import ProtocolError
 from glasslog.trust.witness_protocol import (
     ANSWER_BYTES_MAX,
     add_cosignatures,
+    count_witness_room,
     format_request,
     read_cosignatures,
     read_size,
@@ -288,6 +289,10 @@ class Feeder:
 
     async def _ask(self, state: WitnessState, offered: OfferedCheckpoint) -> tuple[NoteLine, ...]:
         """Submit the checkpoint with a consistency proof from the witness's size, and return its cosignatures (N3)."""
+        room = count_witness_room(offered.note)
+        if room < self._settings.needed:
+            fact = f"the validators' signatures leave room for only {room} witnesses: set witnessing.quorum = {room}"
+            raise RefusedError("WITNESS-10", fact, pause=60.0)
         size = 0 if state.last is None else state.last.size
         for _ in range(CONFLICTS_MAX):
             if size > offered.checkpoint.size:
@@ -400,7 +405,7 @@ class Feeder:
 
     async def _keep(self, state: WitnessState, offered: OfferedCheckpoint, lines: tuple[NoteLine, ...]) -> None:
         """Store a witness's cosignatures durably, then publish the checkpoint if a quorum is reached (N5)."""
-        keep = partial(self._folder.put, f"{state.name}.note", add_cosignatures(offered.note, lines).format())
+        keep = partial(self._folder.put, f"{state.name}.note", add_cosignatures(offered.note, [lines]).format())
         await trio.to_thread.run_sync(keep)
         state.last, state.at = offered.checkpoint, time.monotonic()
         note, gathered = self._gathered.get(offered.note.text, (offered.note, {}))
@@ -410,7 +415,7 @@ class Feeder:
         served = self._read_stored("checkpoint")
         if served is not None and Checkpoint.parse(served.text).size > offered.checkpoint.size:
             return
-        order = [lines for name in self._settings.witnesses for lines in gathered.get(name, ())]
+        order = [gathered[name] for name in self._settings.witnesses if name in gathered]
         self._folder.put("checkpoint", add_cosignatures(note, order).format())
         self._logger.info("witnessed", size=offered.checkpoint.size, witnesses=sorted(gathered))
 

@@ -2,8 +2,8 @@
 
 A cosignature irrevocably states that the signer stores every leaf below a size under this root (L9). So a validator
 that signed two inconsistent roots misbehaved, or its key was stolen. Names come only from the auditor's trust policy,
-because a forged genesis could name anybody. As for a quorum, only cosignatures (0x04 and 0x06) count, and log
-signatures (0x01) do not.
+because a forged genesis could name anybody. Either cosignature (0x04 or 0x06) convicts its signer, although a quorum
+needs both. Log signatures (0x01) do not.
 """
 
 from __future__ import annotations
@@ -47,9 +47,16 @@ class SignedCheckpoint:
     quorum: int
 
     @property
+    def counted(self) -> list[str]:
+        """The signers that count towards a quorum: those with both cosignatures, of the same time (VF1)."""
+        return [
+            name for name, lines in self.signers.items() if len(lines) == 2 and lines[0].line.time == lines[1].line.time
+        ]
+
+    @property
     def has_quorum(self) -> bool:
-        """Whether as many members cosigned as the policy asks for."""
-        return len(self.signers) >= self.quorum
+        """Whether as many validators count as the policy asks for."""
+        return len(self.counted) >= self.quorum
 
 
 @dataclass(frozen=True, slots=True)

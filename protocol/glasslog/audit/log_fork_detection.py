@@ -126,9 +126,10 @@ def compare(
     read = [_read(side, bft, earlier, comparison) for side in (first, second)]
     signed = [None if result is None else result[0] for result in read]
     comparison.least = _count_shared([result[1] for result in read if result is not None] or [bft])
-    comparison.signers = (_names(signed[0]), _names(signed[1]))
     if signed[0] is not None and signed[1] is not None:
         _relate(comparison, signed[0], signed[1], others)
+    comparison.signers = (_names(signed[0], comparison), _names(signed[1], comparison))
+    if signed[0] is not None and signed[1] is not None:
         if comparison.fork is not None:
             comparison.culprits += _find_in_any_epoch(comparison.fork, [bft, *earlier(signed[0].checkpoint.size)])
         _require_quorums(comparison, signed[0], signed[1])
@@ -186,14 +187,20 @@ def _read(side: Side, bft: Bft, earlier: Earlier, comparison: Comparison) -> tup
     try:
         signed = read_signed(side.note, bft)
         by_others = [(read_signed(side.note, validators), validators) for validators in earlier(signed.checkpoint.size)]
-        return next((candidate for candidate in ((signed, bft), *by_others) if candidate[0].has_quorum), (signed, bft))
+        candidates = [(signed, bft), *by_others]
+        with_quorum = [candidate for candidate in candidates if candidate[0].has_quorum]
+        convicting = [candidate for candidate in candidates if len(candidate[0].signers) >= candidate[0].quorum]
+        return (with_quorum or convicting or candidates)[0]
     except ProtocolError as error:
         comparison.undecided = comparison.undecided or f"the checkpoint of {side.label}: {error}"
         return None
 
 
-def _names(signed: SignedCheckpoint | None) -> tuple[str, ...]:
-    return () if signed is None else tuple(sorted(signed.signers))
+def _names(signed: SignedCheckpoint | None, comparison: Comparison) -> tuple[str, ...]:
+    """Return the validators that count. One cosignature proves a fork, but only both confirm that copies agree."""
+    if signed is None:
+        return ()
+    return tuple(sorted(signed.counted if comparison.fork is None else signed.signers))
 
 
 def _relate(
@@ -237,8 +244,10 @@ def _relate(
 
 def _require_quorums(comparison: Comparison, first: SignedCheckpoint, second: SignedCheckpoint) -> None:
     for side, signed in ((comparison.first, first), (comparison.second, second)):
-        if not signed.has_quorum and not comparison.undecided:
-            count = f"{len(signed.signers)} of the policy's validators cosigned it, {signed.quorum} needed"
+        names = _names(signed, comparison)
+        if len(names) < signed.quorum and not comparison.undecided:
+            how = "" if len(names) == len(signed.signers) else " with both Ed25519 and ML-DSA"
+            count = f"{len(names)} of the policy's validators cosigned it{how}, {signed.quorum} needed"
             comparison.undecided = f"the checkpoint of {side.label} has no quorum: {count}"
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError, UndecidedError
-from glasslog.trust.policy import Bft, EarlierEpoch, Policy
+from glasslog.trust.policy import INCOMPLETE_STEP, Bft, EarlierEpoch, Policy
 
 UPDATE_POLICY = (
     "if the log's validators have changed, run `glasslog log policy update`, with `--earlier-epochs all` for a proof "
@@ -61,4 +61,7 @@ def find_signers(note: Note, policy: Policy) -> Signers:
             refusals.append(error)
         else:
             return Signers(rules.bft(), earlier)
+    for refusal in refusals:
+        if refusal.next_step == INCOMPLETE_STEP:  # the signers are known, so no other policy would help
+            raise UndecidedError(refusal.code, refusal.fact, refusal.next_step)
     raise UndecidedError(refusals[0].code, refusals[0].fact, UPDATE_POLICY)

@@ -16,7 +16,7 @@ from glasslog.bundle.checkpoint_tree import CheckpointTree
 from glasslog.bundle.date_proofs import check_date
 from glasslog.bundle.encoding import Bundle, PlacedLeaf, PublisherBundle, decode_bundle
 from glasslog.bundle.signers import Signers, find_signers
-from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint, find_cosigning_time
 from glasslog.crypto.cose import find_rules, is_newer
 from glasslog.crypto.identity import verify_ed25519
 from glasslog.crypto.merkle import HASH_BYTES, InclusionVerifier
@@ -53,12 +53,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Finalizer:
-    """A validator whose cosignature was verified.
+    """A validator whose two cosignatures were verified.
 
     Attributes:
         name: The validator's member name.
         jurisdiction: Its jurisdiction.
-        time: The time in its cosignature, in seconds since 1970.
+        time: The time in its cosignatures, in seconds since 1970.
     """
 
     name: str
@@ -338,13 +338,12 @@ def _check_checkpoint(data: bytes, policy: Policy) -> tuple[Signers, CheckpointT
 
 
 def read_finalizers(note: Note, bft: Bft) -> tuple[Finalizer, ...]:
-    """Return the cosigners of an already verified checkpoint, in validator order."""
-    times = {(line.name, line.key_id): line.time for line in note.lines}
+    """Return the validators that count on an already verified checkpoint, in validator order."""
     finalizers: list[Finalizer] = []
     for member, cosigner in zip(bft.members, bft.cosigners, strict=True):
-        found = [times[key.name, key.key_id] for key in cosigner[1:] if (key.name, key.key_id) in times]
-        if found:
-            finalizers.append(Finalizer(member.name, member.jurisdiction, max(found)))
+        time = find_cosigning_time(note, (cosigner.ed25519, cosigner.mldsa44))
+        if time is not None:
+            finalizers.append(Finalizer(member.name, member.jurisdiction, time))
     return tuple(finalizers)
 
 

@@ -2,8 +2,8 @@
 
 Each validator adds three lines, in this order (C2SP tlog-cosignature): its log signature (0x01, under the origin's
 name), its Ed25519 ``cosignature/v1`` (0x04) and its ML-DSA-44 ``subtree/v1`` (0x06). The last one protects against
-quantum attacks on the others (T7). A cosignature is irrevocable and is never a vote; consensus
-decides when a validator may cosign. Times are seconds since 1970.
+quantum attacks on the others (T7), so a validator counts only with both cosignatures. A cosignature is irrevocable and
+is never a vote; consensus decides when a validator may cosign. Times are seconds since 1970.
 """
 
 from __future__ import annotations
@@ -138,6 +138,15 @@ def check_line(key: VerifierKey, text: str, signature: bytes) -> bool:
             return False
         return verify_mldsa44(key.key, subtree_v1_message(key.name, time, checkpoint), raw)
     return False
+
+
+def find_cosigning_time(note: Note, keys: Sequence[VerifierKey]) -> int | None:
+    """Return the latest time with which each of a validator's cosigning keys has a line, or None. Nothing is verified.
+
+    The times must be equal, or whoever can forge one kind of signature could redate a genuine checkpoint.
+    """
+    times = [{line.time for line in note.lines if (line.name, line.key_id) == (key.name, key.key_id)} for key in keys]
+    return max(times[0].intersection(*times[1:]), default=None)
 
 
 class Cosigner(NamedTuple):

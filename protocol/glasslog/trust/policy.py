@@ -3,7 +3,8 @@
 Any policy can be parsed and evaluated (nested groups, ``any``, ``all``, k). glasslog writes one layout, the *BFT
 layout*. Each validator has a 0x01 log line, an Ed25519 and an ML-DSA-44 witness line, and a group of *any* of the two,
 so that its keys never count twice. The group ``bft`` needs k = n - floor((n - 1) / 3) of these groups. ``Policy.bft``
-rejects any other layout.
+rejects any other layout. The file says *any* for other programs, which may not know ML-DSA: glasslog itself counts a
+validator only with both cosignatures (VF1).
 
 An updated policy also lists the validators of earlier epochs, in lines that other programs read as comments (Y18).
 """
@@ -16,7 +17,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from glasslog.crypto.checkpoint import Checkpoint, Cosigner, check_line
+from glasslog.crypto.checkpoint import Checkpoint, Cosigner, check_line, find_cosigning_time
 from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey, decode_base64
 from glasslog.crypto.signed_note import Note, verify_note
 from glasslog.errors import DecodeError, ProofError, UnconfirmedError, UndecidedError
@@ -31,6 +32,7 @@ BFT_GROUP = "bft"
 EARLIER_KEYWORD = "#glasslog-earlier-epoch"
 LOG_TYPES = (TYPE_ED25519, TYPE_SUBTREE_V1)
 WITNESS_TYPES = (TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1)
+INCOMPLETE_STEP = "validators publish both, so this copy was altered: get it again from another source"
 
 _BAD_OCTET = re.compile(rb"[^\t\n\x20-\x7e\x80-\xff]")
 _DECIMAL = re.compile("[1-9][0-9]{0,5}", re.ASCII)
@@ -61,7 +63,8 @@ class Evaluation:
     """The result of evaluating a signed checkpoint against a trust policy.
 
     ``log_keys`` and ``cosigned`` are the logs, witnesses and groups that signed. The quorum group has ``known``
-    members, of which ``counted`` are satisfied and ``needed`` are required.
+    members, of which ``counted`` are satisfied and ``needed`` are required. ``incomplete`` are the validators that
+    cosigned, but do not count because they did not with both keys.
     """
 
     satisfied: bool
@@ -70,6 +73,16 @@ class Evaluation:
     counted: int
     needed: int
     known: int
+    incomplete: tuple[str, ...]
+
+    def refuse_incomplete(self) -> None:
+        """Raise ``UnconfirmedError`` POLICY-02 if the policy is not satisfied, and a validator's lines are incomplete."""
+        if self.incomplete and not self.satisfied:
+            fact = (
+                "a validator counts only with an Ed25519 and an ML-DSA cosignature of the same time, and the "
+                f"checkpoint lacks one of them for {', '.join(self.incomplete)}"
+            )
+            raise UnconfirmedError("POLICY-02", fact, INCOMPLETE_STEP)
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,13 +224,32 @@ class Policy:
         log_keys = tuple([key for key, _ in self.logs if key in verified and key.name == checkpoint.origin])
         satisfied = {witness.name: witness.key in verified for witness in self.witnesses}
         tally = {name: (int(is_satisfied), 1, 1) for name, is_satisfied in satisfied.items()}
+        validators = self._list_cosigning_keys()
+        incomplete: list[str] = []
         for group in self.groups:
             counted = sum(satisfied[name] for name in group.members)
             satisfied[group.name] = counted >= group.threshold
+            if counted and group.name in validators:
+                # ``verify_note`` has verified every line by these keys.
+                satisfied[group.name] = find_cosigning_time(note, validators[group.name]) is not None
+                if not satisfied[group.name]:
+                    incomplete.append(group.name)
             tally[group.name] = (counted, group.threshold, len(group.members))
         quorum_met = self.quorum == NONE or satisfied[self.quorum]
         cosigned = tuple([name for name, is_satisfied in satisfied.items() if is_satisfied])
-        return Evaluation(bool(log_keys) and quorum_met, log_keys, cosigned, *tally.get(self.quorum, (0, 0, 0)))
+        counts = tally.get(self.quorum, (0, 0, 0))
+        return Evaluation(bool(log_keys) and quorum_met, log_keys, cosigned, *counts, tuple(incomplete))
+
+    def _list_cosigning_keys(self) -> dict[str, list[VerifierKey]]:
+        """Return each validator's two cosigning keys, by the name of its group. A witness needs only one of its keys."""
+        keys = {witness.name: witness.key for witness in self.witnesses}
+        labels = next((group.members for group in self.groups if group.name == BFT_GROUP), ())
+        validators: dict[str, list[VerifierKey]] = {}
+        for label in labels:
+            names = (f"{label}/ed", f"{label}/pq")
+            if all(name in keys for name in names):
+                validators[label] = [keys[name] for name in names]
+        return validators
 
     def check(self, note: Note, *, strict: bool = False) -> Evaluation:
         """Verify that a signed checkpoint satisfies the policy (VF1), and return the evaluation.
@@ -229,6 +261,7 @@ class Policy:
         evaluation = self.evaluate(note, strict=strict)
         if not evaluation.log_keys:
             raise UnconfirmedError("POLICY-09", "the checkpoint carries no signature by a log of this policy")
+        evaluation.refuse_incomplete()
         if not evaluation.satisfied:
             fact = f"{evaluation.counted} of {evaluation.known} known cosigners signed, {evaluation.needed} needed"
             raise UnconfirmedError("POLICY-02", fact)

@@ -13,9 +13,9 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 
 from glasslog.crypto.checkpoint import check_line
-from glasslog.crypto.identity import ED25519_SIGNATURE_BYTES, VerifierKey
+from glasslog.crypto.identity import VerifierKey
 from glasslog.crypto.merkle import SIZE_MAX
-from glasslog.crypto.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine, verify_note
+from glasslog.crypto.signed_note import NOTE_LINES_MAX, Note, NoteLine, verify_note
 from glasslog.errors import DecodeError, ProofError, SignatureError, UndecidedError
 from glasslog.trust.policy import BFT_GROUP, Group, Policy, Witness, select_validators, select_witnesses
 
@@ -81,26 +81,36 @@ def read_size(answer: bytes) -> int:
     return int(found[1])
 
 
-def add_cosignatures(note: Note, lines: Sequence[NoteLine]) -> Note:
-    """Return a signed checkpoint with the witnesses' cosignatures appended (N4).
+def count_witness_room(note: Note) -> int:
+    """Return how many witnesses' lines fit beside the validators' cosignatures and one log signature (N4).
 
-    Standard clients read at most 100 lines. Above that, all log signatures but the first are dropped, and then the
-    validators' ML-DSA cosignatures. The rest still forms a quorum.
-
-    Raises:
-        ValueError: There are too many witnesses.
+    That is at least 33 for up to 49 validators, and 13 for the largest network.
     """
-    own = note.lines
-    room = NOTE_LINES_MAX - len(lines)
     origin = note.text.partition("\n")[0]
-    if len(own) > room:
-        first = [line for line in own if line.name == origin][:1]
-        own = tuple([line for line in own if line.name != origin or line in first])
-    if len(own) > room:
-        own = tuple([line for line in own if len(line.signature) <= TIME_BYTES + ED25519_SIGNATURE_BYTES])
-    if len(own) > room:
-        raise ValueError(f"{len(lines)} witnesses' lines beside {len(own)} of validators")
-    return Note(note.text, (*own, *lines))
+    return NOTE_LINES_MAX - 1 - sum(line.name != origin for line in note.lines)
+
+
+def add_cosignatures(note: Note, witnesses: Sequence[Sequence[NoteLine]]) -> Note:
+    """Return a signed checkpoint with each witness's cosignatures appended (N4).
+
+    Standard clients read at most 100 lines. Above that, all log signatures but the first are dropped, then the last
+    witnesses' second cosignatures, and then the last witnesses. A validator's cosignatures always stay, because it
+    counts only with both.
+    """
+    room = count_witness_room(note)
+    kept = [lines for lines in witnesses if lines][:room]
+    spare = room - len(kept)
+    added: list[NoteLine] = []
+    for first, *further in kept:
+        fitting = further[:spare]
+        added += [first, *fitting]
+        spare -= len(fitting)
+    own = note.lines
+    if len(own) + len(added) > NOTE_LINES_MAX:
+        origin = note.text.partition("\n")[0]
+        log_signature = [line for line in own if line.name == origin][:1]
+        own = tuple([line for line in own if line.name != origin or line in log_signature])
+    return Note(note.text, (*own, *added))
 
 
 # --- policies that name witnesses (N7) ------------------------------------------------------------

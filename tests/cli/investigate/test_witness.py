@@ -34,7 +34,7 @@ def folder(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Path:
     log.append([f"entry {number}".encode() for number in range(SIZE)])
     own = make_checkpoint(log.checkpoint, make_validators(3))
     witnesses = {name: witness(name, log.checkpoint) for name in ("one", "two", "three")}
-    cosigned = add_cosignatures(Note.parse(own), [witnesses["one"][1], witnesses["two"][1]])
+    cosigned = add_cosignatures(Note.parse(own), [[witnesses["one"][1]], [witnesses["two"][1]]])
     files = {**log.files, "checkpoint": own, "witnessed/checkpoint": cosigned.format()}
     for name, data in files.items():
         (tmp_path / "mirror" / name).parent.mkdir(parents=True, exist_ok=True)

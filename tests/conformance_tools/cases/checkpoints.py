@@ -8,6 +8,7 @@ from conformance_tools.log_builder import (
     OBSERVER,
     ORIGIN,
     POST_QUANTUM,
+    SIGNED_AT,
     Log,
     Member,
     base64,
@@ -32,7 +33,7 @@ from conformance_tools.registry import (
 BASE = Log()
 INDEX = BASE.attest()
 TEXT, MEMBERS = BASE.text, BASE.members
-LINES = sign_lines(TEXT, MEMBERS)
+LINES = sign_lines(TEXT, MEMBERS)  # three for each validator: LOG, COSIGN and POST_QUANTUM
 WITNESS = Member("witness.example", OBSERVER)
 ED25519_ORDER = 2**252 + 27742317777372353535851937790883648493
 
@@ -157,13 +158,13 @@ def checkpoint_without_last_line_feed():
 @everywhere("VF1.3", VERIFIED, UNDATED, VERIFIED)
 def all_signatures():
     """Each validator has signed with all three keys."""
-    return write_note(TEXT, sign_lines(TEXT, MEMBERS, (LOG, COSIGN, POST_QUANTUM)))
+    return write_note(TEXT, LINES)
 
 
 @everywhere("VF1.3", REFUSED, REFUSED, REFUSED)
 def invalid_spare_cosignature():
     """A quorum has signed, but the fourth validator's cosignature is invalid."""
-    return write_note(TEXT, [*LINES[:-1], edit_signature(LINES[-1], flip)])
+    return write_note(TEXT, [*LINES[:-2], edit_signature(LINES[-2], flip), LINES[-1]])
 
 
 @case("VF1.3", REFUSED)
@@ -176,19 +177,19 @@ def invalid_log_signature():
 def invalid_mldsa_signature():
     """An ML-DSA cosignature is invalid."""
     line = edit_signature(MEMBERS[0].sign_line(POST_QUANTUM, TEXT), lambda data: flip(data, 100))
-    return alone(write_note(TEXT, [*LINES[:2], line, *LINES[2:]]))
+    return alone(write_note(TEXT, [*LINES[:2], line, *LINES[3:]]))
 
 
 @case("VF1.3", REFUSED)
 def mldsa_with_time_zero():
     """An ML-DSA cosignature was made with the time 0."""
-    return alone(write_note(TEXT, [*LINES, MEMBERS[3].sign_line(POST_QUANTUM, TEXT, 0)]))
+    return alone(write_note(TEXT, [*LINES[:-1], MEMBERS[3].sign_line(POST_QUANTUM, TEXT, 0)]))
 
 
 @case("VF1.3", REFUSED)
 def time_out_of_range():
     """A cosignature was made with the time 2^63."""
-    return alone(write_note(TEXT, [*LINES[:-1], MEMBERS[3].sign_line(COSIGN, TEXT, 2**63)]))
+    return alone(write_note(TEXT, [*LINES[:-2], MEMBERS[3].sign_line(COSIGN, TEXT, 2**63)]))
 
 
 @case("VF1.3", REFUSED)
@@ -198,7 +199,7 @@ def unreduced_signature():
     def add_order(data):
         return data[:-32] + (int.from_bytes(data[-32:], "little") + ED25519_ORDER).to_bytes(32, "little")
 
-    return alone(write_note(TEXT, [*LINES[:-1], edit_signature(LINES[-1], add_order)]))
+    return alone(write_note(TEXT, [*LINES[:-2], edit_signature(LINES[-2], add_order), LINES[-1]]))
 
 
 @everywhere("VF1.4", REFUSED, REFUSED, UNDETERMINED)
@@ -234,28 +235,67 @@ def reordered_lines():
 @everywhere("VF1.8", REFUSED, REFUSED, UNDETERMINED)
 def no_log_signature():
     """The checkpoint has only cosignatures."""
-    return write_note(TEXT, LINES[1::2])
+    return write_note(TEXT, sign_lines(TEXT, MEMBERS, (COSIGN, POST_QUANTUM)))
 
 
 @everywhere("VF1.9", VERIFIED, UNDATED, VERIFIED)
 def smallest_quorum():
-    """One log signature and three cosignatures remain, one of them with ML-DSA."""
-    return write_note(TEXT, [LINES[0], MEMBERS[0].sign_line(POST_QUANTUM, TEXT), LINES[3], LINES[7]])
+    """One log signature remains, and both cosignatures of three validators."""
+    return write_note(TEXT, [*LINES[:3], *LINES[4:6], *LINES[10:]])
+
+
+@everywhere("VF1.9", VERIFIED, UNDATED, VERIFIED)
+def spare_validator_without_mldsa():
+    """A quorum has both cosignatures, and the fourth validator has only that with Ed25519."""
+    return write_note(TEXT, LINES[:-1])
+
+
+@everywhere("VF1.9", REFUSED, UNDETERMINED, UNDETERMINED)
+def no_mldsa_cosignatures():
+    """All validators signed with their two Ed25519 keys, and none with ML-DSA."""
+    return write_note(TEXT, sign_lines(TEXT, MEMBERS, (LOG, COSIGN)))
+
+
+@everywhere("VF1.9", REFUSED, UNDETERMINED, UNDETERMINED)
+def no_ed25519_cosignatures():
+    """All validators signed with their log keys and with ML-DSA, and none cosigned with Ed25519."""
+    return write_note(TEXT, sign_lines(TEXT, MEMBERS, (LOG, POST_QUANTUM)))
+
+
+@everywhere("VF1.9", REFUSED, UNDETERMINED, UNDETERMINED)
+def cosignatures_of_different_quorums():
+    """Three validators cosigned with Ed25519 and three with ML-DSA, but only two with both."""
+    return write_note(TEXT, [*LINES[:8], LINES[11]])
+
+
+@everywhere("VF1.9", REFUSED, UNDETERMINED, UNDETERMINED)
+def cosignatures_of_different_times():
+    """Three validators signed, and the two cosignatures of one of them state different times."""
+    return write_note(TEXT, [LINES[0], MEMBERS[0].sign_line(COSIGN, TEXT, SIGNED_AT + 1), *LINES[2:9]])
+
+
+@case("VF1.9", VERIFIED, "witnesses")
+def witness_with_one_of_two_keys():
+    """The policy has two keys of the witness, which cosigned only with Ed25519."""
+    keys = f"witness w/ed {WITNESS.verifier_key(COSIGN)}\nwitness w/pq {WITNESS.verifier_key(POST_QUANTUM)}\n"
+    policy = BASE.policy.replace(b"group ", f"{keys}group ".encode(), 1)
+    policy = policy.replace(b"quorum bft", b"group w any w/ed w/pq\ngroup witnessed 2 bft w\nquorum witnessed")
+    return alone(write_note(TEXT, [*LINES, WITNESS.sign_line(COSIGN, TEXT)]), policy)
 
 
 @everywhere("VF1.9", REFUSED, UNDETERMINED, UNDETERMINED)
 def two_cosigners():
     """Two validators cosigned with both keys, and the others gave only log signatures."""
-    return write_note(TEXT, sign_lines(TEXT, MEMBERS[:2], (LOG, COSIGN, POST_QUANTUM)) + LINES[4::2])
+    return write_note(TEXT, LINES[:6] + LINES[6::3])
 
 
 @case("VF1.9", REFUSED)
 def quorum_by_repetition():
     """Two validators cosigned, and their lines are repeated."""
-    return alone(write_note(TEXT, LINES[:4] * 2))
+    return alone(write_note(TEXT, LINES[:6] * 2))
 
 
 @case("VF1.9", REFUSED)
 def three_of_five():
     """Three of five validators cosigned, which is 2f + 1 but not n - f."""
-    return alone(write_note(TEXT, LINES[:6]), write_policy(make_members(5)))
+    return alone(write_note(TEXT, LINES[:9]), write_policy(make_members(5)))

@@ -37,4 +37,5 @@ def list_code_blocks():
         "root = SHA-256(00 || record)": merkle_root([record]),
     }
     tables = ("".join(f"{name:<36}{data.hex()}\n" for name, data in rows.items()) for rows in (inclusion, tensor))
-    return [f"{keys}\n{EXAMPLE.checkpoint().decode()}", *tables]
+    *lines, mldsa = EXAMPLE.checkpoint().decode().splitlines(keepends=True)
+    return [f"{keys}\n{''.join(lines)}{mldsa[:40]}…\n", *tables]

@@ -147,6 +147,8 @@ def test_named_are_exactly_those_whose_cosignatures_hold_under_both(
     comparison = compare_sides(sides[0], sides[1], count)
     shorter = min(map(len, leaves))
     forked = leaves[0][:shorter] != leaves[1][:shorter]
+    if not forked:  # one cosignature convicts, but only both confirm
+        signed = [{i for i, how in enumerate(way) if how in counts - {"ed25519", "mldsa44"}} for way in ways]
     has_quorums = all(len(each) >= quorum for each in signed)
     assert names_of(comparison) == (sorted(signed[0] & signed[1]) if forked else [])
     assert comparison.is_fork == comparison.contradicts == (forked and has_quorums)
@@ -194,6 +196,15 @@ def test_two_keys_of_one_member_convict_it() -> None:
     comparison = compare_sides(Side("a", notes[0]), Side("b", notes[1]))
     assert len(comparison.culprits) == 4
     assert comparison.culprits[0].first["key"] != comparison.culprits[0].second["key"]
+    assert comparison.is_fork
+
+
+@pytest.mark.parametrize("how", ["ed25519", "mldsa44"])
+def test_one_cosignature_does_not_confirm_that_copies_agree(how: str) -> None:
+    side, checkpoint = make_side("a", [b"x"], (0, 1, 2, 3)), make_log([b"x"]).checkpoint
+    comparison = compare_sides(side, Side("b", make_note(checkpoint, checkpoint, [how] * 4)))
+    assert "ML-DSA" in comparison.undecided
+    assert comparison.signers[1] == ()
 
 
 def test_side_without_quorum_is_undecided_and_its_double_signer_still_named() -> None:

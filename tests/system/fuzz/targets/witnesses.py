@@ -62,7 +62,7 @@ def run_gzip(data: bytes) -> None:
 @cache
 def _note() -> Note:
     own = Note.parse(make_checkpoint(CHECKPOINT, make_validators(4)[:3]))
-    return add_cosignatures(own, _lines())
+    return add_cosignatures(own, [_lines()])
 
 
 def run_witness_policy(data: bytes) -> None:
