@@ -14,6 +14,7 @@ from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
 
 UNIX_PREFIX = "unix:"
+ADMIN_BIND = "unix:admin.sock"  # the default of ``http.admin_bind``
 _CONFIG_BYTES_MAX = 1 << 20
 _RIGHT_FILE = "pass the right configuration file with --node FILE"
 
@@ -26,7 +27,7 @@ class ConfiguredNode:
     token_file: Path | None  # None if the default token is disabled
     genesis: Path
     data: Path
-    admin: str | None = None  # the admin socket, as ``unix:PATH``
+    admin: str  # the admin socket, as ``unix:PATH``
     is_on_demand: bool = False  # commands start the node while they need it
 
     @classmethod
@@ -34,7 +35,7 @@ class ConfiguredNode:
         """Read these settings from a node's configuration, without validating the rest.
 
         Raises:
-            OperatingError: as ``read_config``; CONFIG-03, CONFIG-05 or CONFIG-06, ``http.bind`` is missing or invalid.
+            OperatingError: as ``read_config``; CONFIG-03, CONFIG-05 or CONFIG-06, an address is missing or invalid.
         """
         table, base = read_config(path), path.absolute().parent
         found = table.get("http")
@@ -53,9 +54,10 @@ class ConfiguredNode:
         url = bind if bind.startswith(UNIX_PREFIX) else f"http://{bind}"
         genesis, data = (base / str(table.get(key, key)) for key in ("genesis", "data"))
         token_file = None if http.get("token_scopes") == [] else base / str(http.get("token_file", "token"))
-        admin = http.get("admin_bind")
-        is_socket = isinstance(admin, str) and admin.startswith(UNIX_PREFIX)
-        admin = anchor_bind(str(admin), base) if is_socket else None
+        admin = http.get("admin_bind", ADMIN_BIND)
+        if not isinstance(admin, str) or not admin.startswith(UNIX_PREFIX):
+            raise OperatingError("CONFIG-05", f"{path}: http.admin_bind is not unix:PATH")
+        admin = anchor_bind(admin, base)
         return cls(url, token_file, genesis, data, admin, is_on_demand=table.get("on_demand") is True)
 
 

@@ -296,7 +296,7 @@ def _fetch(node: ConfiguredNode, path: str) -> bytes | None:
     from glasslog_host.http.http_messages import NoResponseError
 
     try:
-        with closing(ConnectionPool(node.admin or node.url, is_secret=True)) as pool:
+        with closing(ConnectionPool(node.admin, is_secret=True)) as pool:
             response = pool.send(path, size_max=_RESPONSE_BYTES_MAX, silence=FINISH_SECONDS)
     except NoResponseError:
         return None

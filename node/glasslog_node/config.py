@@ -6,6 +6,7 @@ may affect what a replica computes; such limits are in ``glasslog.limits``.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -25,6 +26,7 @@ from glasslog_host.http.admin_socket import UNIX_PATH_BYTES_MAX
 from glasslog_host.keys.checkpoint_keys import parse_token_uri
 from glasslog_host.keys.pkcs11_uri import TokenUri
 from glasslog_host.node_address import (
+    ADMIN_BIND,
     UNIX_PREFIX,
     anchor_bind,
     is_loopback,
@@ -163,14 +165,13 @@ class Http(Section):
 
     bind: Bind = Field(description="the private API, for your own clients, status and metrics")
     token_file: str = Field(default="token", description="the file with the default bearer token, mode 0600")
-    token_scopes: list[TokenScope] | None = Field(
-        default=None, description="the default token's scopes; all if unset, and `[]` disables the token"
+    token_scopes: list[TokenScope] = Field(
+        default=["submit"], description="the default token's scopes; `[]` disables the token"
     )
     tokens: list[NamedToken] = Field(default_factory=list[NamedToken], description="named bearer tokens")
     named_tokens_file: str | None = Field(default=None, description="a file with further `[[http.tokens]]` tables")
-    admin_bind: SocketBind | None = Field(
-        default=None,
-        description="the admin socket, mode 0600; if set, epoch and admission routes are served only there",
+    admin_bind: SocketBind = Field(
+        default=ADMIN_BIND, description="the admin socket, mode 0600, which alone serves epoch and admission routes"
     )
     audit_log: str | None = Field(
         default=None, description="the audit log's folder; if unset, `data` with `.audit` added"
@@ -217,12 +218,13 @@ class Http(Section):
 
 
 class Explorer(Section):
-    """Settings of the web explorer that this node serves. ``node init`` and ``network testnet new`` set both."""
+    """Settings of the web explorer that this node serves."""
 
     copies: str | None = Field(
-        default=None, description="file listing other copies of the log, which the explorer compares"
+        default=None,
+        description="file listing other copies of the log, which the explorer compares; if unset, any file `copies`",
     )
-    index: bool = Field(default=False, description="maintain the explorer's search index; a validator also attests it")
+    index: bool = Field(default=True, description="maintain the explorer's search index; a validator also attests it")
 
 
 class Log(Section):
@@ -444,7 +446,7 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
             rooted[key] = base / value
     http = rooted.get("http")
     if isinstance(http, dict):
-        section: dict[str, Any] = dict(http)
+        section: dict[str, Any] = {"admin_bind": ADMIN_BIND, **http}
         token = section.get("token_file", "token")
         if isinstance(token, str):
             section["token_file"] = str(base / token)
@@ -456,9 +458,11 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
             if isinstance(bind, str):
                 section[key] = anchor_bind(bind, base)
         rooted["http"] = section
-    explorer = rooted.get("explorer")
+    explorer = rooted.get("explorer", {})
     if isinstance(explorer, dict):
         section = dict(explorer)
+        if os.path.isfile(base / "copies"):  # noqa: PTH113  raises nothing
+            section.setdefault("copies", "copies")
         if isinstance(copies := section.get("copies"), str):
             section["copies"] = str(base / copies)
         rooted["explorer"] = section

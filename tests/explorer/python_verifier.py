@@ -34,7 +34,7 @@ from glasslog.scitt.receipt import INCLUSION, CoseReceipt, count_signers
 from glasslog.scitt.receipt_keys import parse_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.sealing.openings import RevealedContent, decode_openings, read_openings
-from glasslog.trust.policy import Bft, Policy, make_policy
+from glasslog.trust.policy import Policy, make_policy
 from glasslog.trust.tlog_proof import TlogProof
 from support.complete_blocks import verify_block
 

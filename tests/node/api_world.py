@@ -23,7 +23,7 @@ from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.api.token_store import Tokens, TokenStore, with_default
-from glasslog_node.config import Http
+from glasslog_node.config import SCOPES, Http
 from glasslog_node.operations.status import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_store.published_log_reader import PublishedLog
@@ -174,9 +174,9 @@ async def open_api(
 
 def fixed_access(token: str) -> Access:
     """Return access control with one token that has every scope. Its audit log is never written."""
-    http = Http(bind="127.0.0.1:1")
+    http = Http(bind="127.0.0.1:1", token_scopes=list(SCOPES))
     store = TokenStore(with_default(Tokens(), http, token), http, None)
-    return Access(store, AuditLog(Path("unused"), 1 << 16), has_admin_socket=False)
+    return Access(store, AuditLog(Path("unused"), 1 << 16))
 
 
 def bound() -> socket.socket:

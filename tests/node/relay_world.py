@@ -128,7 +128,7 @@ def make_access(config):
         NamedToken(name=name, hash=hash_token(f"token-of-{name}".encode()), scopes=scopes[name]) for name in scopes
     ]
     tokens = TokenStore(with_relay(Tokens(tuple(named)), config.relay_token), config.http, None)
-    return Access(tokens, AuditLog(config.audit_folder, 1 << 16), has_admin_socket=True)
+    return Access(tokens, AuditLog(config.audit_folder, 1 << 16))
 
 
 @asynccontextmanager

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from pydantic import BaseModel
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.node_address import is_loopback, split_address
+from glasslog_host.node_address import ConfiguredNode, is_loopback, split_address
 from glasslog_node.config import (
     Http,
     InvalidConfigError,
@@ -26,6 +26,7 @@ from glasslog_node.config import (
     parse_config,
 )
 from glasslog_store.witness_config import Witnessing, WitnessSettings
+from support.command_line import run_cli
 
 PATH = Path("/etc/glasslog/config.toml")
 MINIMAL: dict[str, Any] = {
@@ -54,6 +55,23 @@ def test_minimal_file_gets_documented_defaults() -> None:
     assert config.genesis == PATH.parent / "genesis"
     assert config.token_path == PATH.parent / "token"
     assert config.timers.view_ms_max >= config.timers.fetch_ms + 3 * config.timers.delay_ms
+
+
+def test_generated_configuration_has_only_defaults_besides_names_addresses_and_role(tmp_path: Path) -> None:
+    """An operator who writes the minimal file must get the same node as one who runs `init`."""
+    assert run_cli("init", "acme.example", "--folder", tmp_path / "log").returncode == 0
+    path = tmp_path / "log" / "config.toml"
+    generated = tomllib.loads(path.read_text())
+    own = {
+        "name": generated["name"],
+        "on_demand": generated["on_demand"],
+        "network": {key: generated["network"][key] for key in ("listen", "peers")},
+        "http": {key: generated["http"][key] for key in ("bind", "public_bind", "relay")},
+    }
+    assert parse_config(own, path) == load_config(path)
+    written = ConfiguredNode.read(path)
+    path.write_text(f'on_demand = true\n[http]\nbind = "{generated["http"]["bind"]}"\n')
+    assert ConfiguredNode.read(path) == written, "clients read the file themselves"
 
 
 @pytest.mark.parametrize("section", [NodeConfig, Network, Http, Pacing, Scrub, Timers, Witnessing, WitnessSettings])

@@ -34,7 +34,7 @@ def test_every_kind_of_source_finds_what_was_just_submitted(tmp_path: Path) -> N
 
     def configure(made: testnets.Testnet) -> None:
         for node in made.nodes:
-            node.config_path.write_text(f"{node.config_path.read_text()}\n[explorer]\nindex = true\n")
+            node.config_path.write_text(node.config_path.read_text().replace("index = false", "index = true"))
         lab.write_text(re.sub(r'(\[http\][^\[]*?bind = )"[^"]*"', rf'\1"unix:{short}/http"', lab.read_text()))
 
     def is_attested() -> bool:

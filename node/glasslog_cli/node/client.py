@@ -219,11 +219,8 @@ def connect(
 
 
 def connect_admin(config: Path) -> NodeClient:
-    """Return a client for administration: the node's admin socket if it has one, and otherwise its default token."""
-    admin = ConfiguredNode.read(config).admin
-    if admin is None:
-        return connect(config, None, None, write=True)
-    return NodeClient(admin, None, config=config, starts=True)
+    """Return a client for administration, through the node's admin socket."""
+    return NodeClient(ConfiguredNode.read(config).admin, None, config=config, starts=True)
 
 
 def connect_to_submit(config: Path | None, url: str | None, token_file: Path | None, body: bytes) -> NodeClient:

@@ -114,7 +114,7 @@ def list_all(config: NodeOption = _HERE, file: FileOption = None, json: JsonFlag
     """List the configured tokens with their scopes, expiry and rate limits, and without their secrets."""
     tokens = list(_read_tokens(config, file))
     if file is None and (scopes := load_http(config).token_scopes) != []:
-        tokens.insert(0, NamedToken.model_construct(name=DEFAULT_TOKEN, hash="", scopes=scopes or list(SCOPES)))
+        tokens.insert(0, NamedToken.model_construct(name=DEFAULT_TOKEN, hash="", scopes=scopes))
     described = [_describe(token) for token in tokens]
     lines = [
         f"{token['name']}: {', '.join(token['scopes'])}; "

@@ -19,9 +19,9 @@ MEMBER_ONLY = re.compile(
 """The attestation types that speak for the member's keys, node or publishers, and need the scope ``member``."""
 
 
-def prefers_admin_socket(admin: str | None, token: str | None, body: bytes) -> bool:
+def prefers_admin_socket(admin: str, token: str | None, body: bytes) -> bool:
     """Return whether to submit through the admin socket: this user may open it, and the token may not be enough."""
-    if admin is None or (token is not None and not MEMBER_ONLY.search(body)):
+    if token is not None and not MEMBER_ONLY.search(body):
         return False
     return os.access(admin.removeprefix(UNIX_PREFIX), os.W_OK)
 

@@ -44,11 +44,10 @@ Handler = Callable[[Request, Call], Awaitable[Response]]
 class Access:
     """A node's access control. It outlives epochs, so ``metrics`` is replaced in each."""
 
-    def __init__(self, store: TokenStore, audit: AuditLog, *, has_admin_socket: bool) -> None:
+    def __init__(self, store: TokenStore, audit: AuditLog) -> None:
         self.metrics = Metrics()
         self._store = store
         self._audit = audit
-        self._has_admin_socket = has_admin_socket
         self._reported: Tokens | None = None
         self._buckets: dict[str, tuple[float, float]] = {}  # token name -> requests left, and when
 
@@ -95,12 +94,12 @@ class Access:
             raise RequestError("HTTP-02", "the bearer token is missing, wrong or revoked", status=401)
         if token.expires is not None and token.expires <= datetime.now(UTC):
             raise RequestError("ACCESS-01", f"the token {token.name} expired at {token.expires}", status=401)
-        if scope in ADMINISTRATIVE and self._has_admin_socket and not is_admin:
+        if scope in ADMINISTRATIVE and not is_admin:
             raise RequestError("ACCESS-03", "this route is served only on the node's admin socket", status=403)
         if scope not in token.scopes:
             raise RequestError("ACCESS-02", f"the token {token.name} lacks the scope {scope}", status=403)
         self._charge(token)
-        withheld = ADMINISTRATIVE if self._has_admin_socket and not is_admin else frozenset[TokenScope]()
+        withheld = frozenset[TokenScope]() if is_admin else ADMINISTRATIVE
         call.scopes, call.secrets = set(token.scopes) - withheld, {*call.secrets, secret}
 
     def _charge(self, token: NamedToken) -> None:

@@ -34,7 +34,7 @@ def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: I
         call.record["types"] = sorted(set(found.values()))
     if "member" in call.scopes:
         if "admit" not in call.scopes and "publisher" in found.values():
-            fact = "an admission needs the scope admit, and the admin socket if the node has one"
+            fact = "an admission needs the scope admit, and the admin socket"
             raise RequestError("ACCESS-04", fact, "use `glasslog publisher admit`", status=403)
         return
     lacks = f"needs the scope member, which the token {call.record['token']} lacks"

@@ -477,7 +477,7 @@ def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) 
         keys = {other: card.member.network_key or b"" for other, card in cards.items() if other != name}
         peers += "\n\n[network.keys]" + "".join(f'\n{_quote(other)} = "{key.hex()}"' for other, key in keys.items())
     shared = "" if settings.shared == "." else f"{settings.shared}/"
-    explorer = f"[explorer]\ncopies = {_quote(f'{shared}copies')}\nindex = true\n\n" if settings.explorer else ""
+    explorer = f"copies = {_quote(f'{shared}copies')}\nindex = true" if settings.explorer else "index = false"
     on_demand = "on_demand = true\n" if settings.is_on_demand else ""
     newcomer = "newcomer = true\n" if settings.is_newcomer else ""
     token = "" if settings.checkpoint_keys is None else f"checkpoint_keys = {_quote(settings.checkpoint_keys)}\n"
@@ -494,7 +494,10 @@ listen = {_quote(settings.listen or _listen_everywhere(cards[name].address))}
 [network.peers]
 {peers}
 
-{explorer}[http]
+[explorer]
+{explorer}
+
+[http]
 bind = {_quote(settings.bind)}
 token_file = "token"
 token_scopes = ["submit"]

@@ -198,9 +198,11 @@ def _check_copies(path: Path) -> str:
 
 def _check_ports(config: NodeConfig, *, runs: bool) -> list[CheckResult]:
     """Briefly bind all of the node's addresses at once, because they may conflict with each other."""
-    binds = {"network.listen": config.network.listen, "http.bind": config.http.bind}
-    if config.http.admin_bind is not None:
-        binds["http.admin_bind"] = config.http.admin_bind
+    binds = {
+        "network.listen": config.network.listen,
+        "http.bind": config.http.bind,
+        "http.admin_bind": config.http.admin_bind,
+    }
     if runs:
         return [CheckResult(what, f"{bind} is in use by this running node") for what, bind in binds.items()]
     with ExitStack() as stack:

@@ -120,13 +120,9 @@ class LoadClient:
 
 @contextmanager
 def connect_as_member(node: TestnetNode) -> Generator[LoadClient]:
-    """Yield a client that may log admissions and envelopes. On a node with an admin socket, the token may not."""
-    if (admin := node.config.http.admin_bind) is None:
-        with closing(LoadClient.of(node)) as client:
-            yield client
-        return
+    """Yield a client that may log admissions and envelopes, which the default token may not."""
     with (
-        shorten_socket_path(admin.removeprefix(UNIX_PREFIX)) as path,
+        shorten_socket_path(node.config.http.admin_bind.removeprefix(UNIX_PREFIX)) as path,
         closing(LoadClient(UNIX_PREFIX + path, None, _FOLLOW_SECONDS + 10)) as client,
     ):
         yield client

@@ -76,7 +76,7 @@ class Evaluation:
     incomplete: tuple[str, ...]
 
     def refuse_incomplete(self) -> None:
-        """Raise ``UnconfirmedError`` POLICY-02 if the policy is not satisfied, and a validator's lines are incomplete."""
+        """Raise ``UnconfirmedError`` POLICY-02 if the policy is not satisfied and a validator is ``incomplete``."""
         if self.incomplete and not self.satisfied:
             fact = (
                 "a validator counts only with an Ed25519 and an ML-DSA cosignature of the same time, and the "
@@ -241,7 +241,7 @@ class Policy:
         return Evaluation(bool(log_keys) and quorum_met, log_keys, cosigned, *counts, tuple(incomplete))
 
     def _list_cosigning_keys(self) -> dict[str, list[VerifierKey]]:
-        """Return each validator's two cosigning keys, by the name of its group. A witness needs only one of its keys."""
+        """Return each validator's two cosigning keys, by the name of its group. Witnesses are not validators."""
         keys = {witness.name: witness.key for witness in self.witnesses}
         labels = next((group.members for group in self.groups if group.name == BFT_GROUP), ())
         validators: dict[str, list[VerifierKey]] = {}

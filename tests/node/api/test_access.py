@@ -19,7 +19,7 @@ from glasslog_node.api.access import Call
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.submission_policy import authorize_batch
 from glasslog_node.api.token_store import TokenStore, hash_token, load_tokens, with_relay
-from glasslog_node.config import SCOPES, load_http
+from glasslog_node.config import load_http
 from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, SEALED, read_batch
 
@@ -71,6 +71,14 @@ async def test_broken_edit_never_widens_access_or_shows_a_secret(config: Path) -
 
 
 @pytest.mark.trio
+async def test_removing_the_scopes_does_not_enable_a_disabled_token(config: Path) -> None:
+    await trio.Path(config).write_text(HEAD.replace('["submit"]', "[]"))
+    store = open_store(config)
+    await trio.Path(config).write_text(HEAD.replace('token_scopes = ["submit"]', ""))
+    assert (await store.refresh()).find(DEFAULT) is None
+
+
+@pytest.mark.trio
 async def test_tokens_follow_a_swapped_symbolic_link(config: Path) -> None:
     for name in ("old", "new"):
         config.with_name(name).mkdir()
@@ -104,9 +112,9 @@ def test_token_is_revoked_in_whichever_file_defines_it(config: Path, revoked: st
     assert [token.name for token in open_store(config).tokens.named] == [kept]
 
 
-def test_configuration_without_scopes_keeps_all_powers(config: Path) -> None:
+def test_configuration_without_scopes_lets_the_default_token_only_submit(config: Path) -> None:
     config.write_text('[http]\nbind = "127.0.0.1:1"\n')
-    assert [token.scopes for token in open_store(config).tokens.listed] == [list(SCOPES)]
+    assert [token.scopes for token in open_store(config).tokens.listed] == [["submit"]]
 
 
 def test_commands_keep_comments_and_store_only_the_hash(config: Path) -> None:

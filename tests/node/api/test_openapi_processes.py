@@ -27,9 +27,11 @@ from glasslog.publishers.request import encode_request
 from glasslog.scitt.receipt_keys import decode_key_set
 from glasslog_cli.__main__ import run
 from glasslog_host.files.reconfiguration_file import load_change
+from glasslog_host.http.admin_socket import shorten_socket_path
 from glasslog_host.http.http_client import NO_TLS
 from glasslog_host.keys.key_files import read_token
 from glasslog_node.api.openapi import load_description
+from glasslog_node.config import SCOPES
 from glasslog_trials import testnet as testnets
 from node.relay_world import note
 from node.scitt_world import signed_statement
@@ -70,6 +72,7 @@ class Api:
     network: testnets.Testnet
     urls: dict[str, str]
     client: httpx.Client
+    admin: httpx.Client
     succeeded: set[str] = field(default_factory=set)
     description: dict[str, Any] = field(default_factory=lambda: close_objects(load_description()))
 
@@ -78,7 +81,8 @@ class Api:
 
     def call(self, label: str, listener: str = "private", values: Any = None, **options: Any) -> httpx.Response:
         method, path = label.format_map(values or {}).split()
-        response = self.client.request(method, self.urls[listener] + path, **options)
+        client = self.admin if path.startswith(("/v1/epoch/", "/v1/publishers")) else self.client
+        response = client.request(method, self.urls[listener] + path, **options)
         components = self.description["components"]
         described = list_operations(self.description)[label]["responses"][str(response.status_code)]
         described = components["responses"].get(described.get("$ref", "").rpartition("/")[2], described)
@@ -92,14 +96,13 @@ class Api:
 
 
 def configure(made: testnets.Testnet) -> None:
-    """Add the listeners, and let the token administer over TCP, as in a configuration of 0.2.0."""
+    """Add the listeners, and give the token every scope."""
     path = made.validators[0].config_path
     public, probe = find_free_ports(made, 2)
     added = [f'public_bind = "127.0.0.1:{public}"', f'probe_bind = "127.0.0.1:{probe}"']
+    added.append(f"token_scopes = {json.dumps(list(SCOPES))}")
     lines = [
-        line
-        for line in path.read_text().splitlines()
-        if not line.startswith(("token_scopes", "admin_bind", "relay ", "public_bind"))
+        line for line in path.read_text().splitlines() if not line.startswith(("token_scopes", "relay ", "public_bind"))
     ]
     path.write_text(
         "\n".join(lines).replace("[http]", "\n".join(["[http]", *added, "relay = true", "wait_timeout_ms_max = 200"]))
@@ -118,9 +121,13 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
         with (
             subprocess.Popen(command) as process,
             httpx.Client(headers=headers, timeout=PATIENCE, verify=NO_TLS, trust_env=False) as client,
+            shorten_socket_path(node.config.http.admin_bind.removeprefix("unix:")) as socket,
+            httpx.Client(
+                transport=httpx.HTTPTransport(uds=socket, verify=NO_TLS), headers=headers, timeout=PATIENCE
+            ) as admin,
         ):
             try:
-                api = Api(network, urls, client)
+                api = Api(network, urls, client, admin)
                 api.call("POST /v1/submissions", json=STATEMENT, headers={"idempotency-key": "http-example"})
                 wait_until(lambda: is_listening(api) and api.call("GET /ready").is_success)
                 yield api

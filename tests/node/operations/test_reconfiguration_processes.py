@@ -55,7 +55,8 @@ def prepare_newcomer(made: testnets.Testnet) -> None:
     (folder / "token").chmod(0o600)
     (folder / "config.toml").write_text(
         f'name = "{NEWCOMER}"\nnewcomer = true\ngenesis = "../genesis"\n\n[network]\n'
-        f'listen = "127.0.0.1:{peer_port}"\n\n[network.peers]\n{peers}\n\n[http]\nbind = "127.0.0.1:{http_port}"\n'
+        f'listen = "127.0.0.1:{peer_port}"\n\n[network.peers]\n{peers}\n\n'
+        f'[explorer]\nindex = false\n\n[http]\nbind = "127.0.0.1:{http_port}"\n'
     )
     with working_in(folder):
         assert run(["node", "restore", f"http://{made.labs[0].config.http.bind}", "--node", "config.toml"]) == 0

@@ -232,6 +232,9 @@ listen = "{address(host)}:{PORT}"
 [network.peers]
 {peers}
 
+[explorer]
+index = false
+
 [http]
 bind = "unix:{sockets / f"{host}.sock"}"
 token_file = "token"

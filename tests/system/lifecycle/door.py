@@ -47,7 +47,7 @@ def settle_in(life: Life, name: str, role: Role, jurisdiction: str) -> None:
     path = folder / "config.toml"
     path.write_text(
         f'name = "{name}"\nnewcomer = true\n\n[network]\nlisten = "127.0.0.1:{listen}"\n\n'
-        f'[network.peers]\n{peers}\n[http]\nbind = "127.0.0.1:{bind}"\n'
+        f'[network.peers]\n{peers}\n[explorer]\nindex = false\n[http]\nbind = "127.0.0.1:{bind}"\n'
     )
     life.members[name] = Node(name, role, jurisdiction, path, load_config(path))
 
