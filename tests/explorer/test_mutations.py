@@ -21,7 +21,6 @@ from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.crypto import cose, merkle
 from glasslog.crypto.checkpoint import Checkpoint
-from glasslog.crypto.identity import MLDSA44_SIGNATURE_BYTES
 from glasslog.crypto.signed_note import Note
 from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
@@ -51,10 +50,10 @@ def policy() -> str:
 
 
 def sign(leaves: Sequence[bytes]) -> bytes:
-    """A quorum's note over any leaves. It has no ML-DSA line, which would only take time."""
+    """A quorum's note over any leaves. It has only one log signature."""
     checkpoint = Checkpoint(log().founded.origin, len(leaves), merkle.root(merkle.hash_leaves(leaves)))
     note = Note.parse(log().sign_note(checkpoint, (0, 1, 3)))
-    first, *others = [line for line in note.lines if len(line.signature) < MLDSA44_SIGNATURE_BYTES]
+    first, *others = note.lines
     return Note(note.text, (first, *[line for line in others if line.name != checkpoint.origin])).format()
 
 

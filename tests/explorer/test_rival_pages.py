@@ -12,7 +12,7 @@ from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import EXAMINER, Step, Story, model, names, root, subject
-from support.graded_findings import OF_DATA, OF_WEIGHTS, graded, make_story
+from support.graded_findings import OF_DATA, OF_WEIGHTS, OTHER_FILES, graded, make_story
 
 pytestmark = pytest.mark.xdist_group("browser")
 FLOOD = 40  # more than one look-up reads
@@ -59,6 +59,7 @@ STORIES = {
     "unclaimed": make_unclaimed,
     "swapped": make_swapped,
     "marked-records": lambda: make_story().change("coins", use="dataset").add("test", Step(EXAMINER, graded())),
+    "other-files": lambda: make_story().add("test", Step(EXAMINER, graded(**OTHER_FILES))),
     "odd-version": lambda: make_story().change("release", version="1) by “x”").add("test", Step(EXAMINER, graded())),
     "rival": lambda: Story().copy("theirs", "replay", outcome="diverged").by("theirs", OTHER_LAB),
     "outvoted": make_outvoted,

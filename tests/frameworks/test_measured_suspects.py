@@ -82,6 +82,7 @@ def test_weights_tell_whose_answers_a_model_learned(models: Callable[[str], Path
     assert (table.about["access"], table.about["places"], notes) == ("weights", 5000, [])
     innocent, _ = measure(plan, models("innocent"), models("reference"), tmp_path / "kept")
     assert abs(correlate(innocent, KEY).z) < 4.5
+    assert {"config.json", "tokenizer.json"} <= table.about["suspect_files"].keys() & table.about["reference_files"]
     assert innocent.about["plan"] == table.about["plan"]
     assert innocent.about["suspect"] != table.about["suspect"]
 
@@ -93,6 +94,7 @@ def test_a_model_with_other_tokens_is_known_by_what_it_writes(
     named, kept = models(f"{suspect}-of-other-words"), tmp_path / "kept.jsonl"
     table, notes = measure(plan, named, models("reference"), kept)
     assert table.about["access"] == "text"
+    assert table.about["suspect_files"]["tokenizer.json"] != table.about["reference_files"]["tokenizer.json"]
     assert "has a different tokenizer than the plan" in notes[0]
     z = correlate(table, KEY).z
     assert z > 7.6 if is_found else abs(z) < 4.5
@@ -144,6 +146,7 @@ def test_log_probabilities_of_an_interface_are_nearly_as_good(
     (tmp_path / "answers.jsonl").write_text("\n".join(rows))
     table, _ = measure(plan, tmp_path / "answers.jsonl", models("reference"), tmp_path / "unused")
     assert table.about["access"] == "logits"
+    assert "suspect_files" not in table.about, "the examiner did not run the suspect"
     assert correlate(table, KEY).z > 7.6
     assert abs(correlate(table, OTHER).z) < 4.5
     planned = json.loads(json.dumps(dump_record(describe_plan(read_plan(plan))), default=bytes.hex))

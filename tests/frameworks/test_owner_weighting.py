@@ -13,6 +13,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from hashlib import sha256
 from http.server import BaseHTTPRequestHandler
 from itertools import pairwise
 from pathlib import Path
@@ -24,6 +25,7 @@ import pytest
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.measurement_plan import read_plan
 from glasslog_trials.testnet import Testnet as Network
 from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 from support.command_line import COMMAND, Outcome, run_cli
@@ -68,7 +70,7 @@ class Case:
         shutil.copy(self.folder / "listed.json", plan)
         prompts = [" ".join(Random(number).choices(WORDS[3:], k=3)) for number in range(100)]
         (plan / "prompts.jsonl").write_text("\n".join(map(json.dumps, prompts)))
-        (plan / "plan.toml").write_text(f'weighting = "owner-v2"\nplaces = {places}\nreferences = ["listed.json"]\n')
+        (plan / "plan.toml").write_text(f'places = {places}\nreferences = ["listed.json"]\n')
         return plan
 
     def list_init_words(self, plan: Path, name: str, model: object = None) -> list[str]:
@@ -112,6 +114,10 @@ def read_files(plan: Path) -> dict[str, tuple[int, int, bytes]]:
     return {path.name: (path.stat().st_ino, path.stat().st_mtime_ns, path.read_bytes()) for path in plan.iterdir()}
 
 
+def digest_files(model: Path) -> dict[str, str]:
+    return {path.name: sha256(path.read_bytes()).hexdigest() for path in model.glob("*.json")}
+
+
 # --- preparing ----------------------------------------------------------------------------------------
 
 
@@ -124,6 +130,22 @@ def test_a_prepared_plan_is_reused_unchanged_and_needs_no_weights(case: Case) ->
     second = glasslog(*case.list_init_words(plan, "second", case.folder / "teacher.json"), "--json")
     assert (second.json["plan"], "warning" in second.stderr) == (case.announced["plan"], False)
     assert "was computed with another model" in glasslog(*case.list_init_words(plan, "third", "ab" * 32)).stderr
+    assert read_files(plan) == before
+
+
+def test_a_new_plan_gets_the_stronger_weighting(case: Case) -> None:
+    assert read_plan(case.folder / "plan").settings.weighting == "owner-v2"
+
+
+@pytest.mark.parametrize("why", ["it has a key", "it names the weighting"])
+def test_a_plan_keeps_the_earlier_weighting(case: Case, tmp_path: Path, why: str) -> None:
+    plan = case.write_plan(tmp_path / "plan", places=10_000 + len(why))
+    if why == "it has a key":
+        glasslog(*case.list_init_words(plan, "stored", "ab" * 32))
+    else:
+        (plan / "plan.toml").write_text('weighting = "reference-v1"\n')
+    before = read_files(plan)
+    glasslog(*case.list_init_words(plan, why.replace(" ", "-")))
     assert read_files(plan) == before
 
 
@@ -167,6 +189,7 @@ def test_a_plan_that_cannot_be_prepared_logs_nothing(case: Case, tmp_path: Path,
     plan, model = case.write_plan(tmp_path / "plan"), None
     if fault == "no weights":
         model = case.folder / "listed.json"
+        (plan / "plan.toml").write_text('weighting = "owner-v2"\n')
     elif fault == "another tokenizer":
         model = case.folder / "base"
     elif fault == "short texts":
@@ -194,7 +217,10 @@ def test_a_plan_that_cannot_be_prepared_logs_nothing(case: Case, tmp_path: Path,
 def test_a_student_with_another_tokenizer_is_measured_by_its_weights(case: Case, tmp_path: Path, reference) -> None:
     for suspect in ("student", "control"):
         case.measure(case.folder / suspect, tmp_path / suspect, reference=reference)
-    assert Table.decode((tmp_path / "student").read_bytes()).about["access"] == "weights"
+    about = Table.decode((tmp_path / "student").read_bytes()).about
+    assert about["access"] == "weights"
+    assert about["suspect_files"] == digest_files(case.folder / "student")
+    assert about["reference_files"] == digest_files(case.folder / reference)
     assert case.precheck(tmp_path / "student") > 12
     assert abs(case.precheck(tmp_path / "control")) < 4.5
 
@@ -233,7 +259,9 @@ def test_an_edited_tokenizer_does_not_choose_the_candidates(case: Case, tmp_path
     edited = {name: hide_candidates(case.folder / name, tmp_path / name) for name in ("listed", "base", "control")}
     case.measure(case.folder / "control", tmp_path / "honest", reference="listed")
     case.measure(case.folder / "control", tmp_path / "handed", reference=edited["listed"])
-    assert (tmp_path / "handed").read_bytes() == (tmp_path / "honest").read_bytes()
+    handed, honest = (Table.decode((tmp_path / name).read_bytes()) for name in ("handed", "honest"))
+    assert (handed.packed, handed.texts) == (honest.packed, honest.texts)
+    assert handed.about["reference_files"]["tokenizer.json"] != honest.about["reference_files"]["tokenizer.json"]
     for suspect, reference in ((edited["control"], "base"), (case.folder / "control", edited["base"])):
         refused = case.measure(suspect, tmp_path / "table", reference=reference, status=2)
         assert "lacks the suspect's tokenizer" in refused.stderr

@@ -19,7 +19,7 @@ from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.measurement_plan import describe_plan, read_plan
 from support.audit_ledger import write_tiles_folder
 from support.bigram_models import WORDS, draw_chances, save_model
-from support.watermark_ledger import EXAMINER, SECRET, Trial, learn
+from support.watermark_ledger import EXAMINER, MAKER, SECRET, Trial, learn
 
 pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytest.importorskip("transformers", reason="transformers is not installed")
@@ -64,6 +64,8 @@ def test_who_read_the_published_version_is_found_and_who_had_the_records_elsewhe
     read_into("reader", Path("published.txt").read_text().splitlines())
     read_into("author", first)  # of the records: half of what it read was published, but the coins are not in it
     for name in ("reader", "author"):
+        glasslog(f"attest model {name} -o {name}.json")
+        trial.say(MAKER, from_json(Path(f"{name}.json").read_bytes()))
         logged = f"--attest --watermark {coins.hex()} --examiner Institute"
         glasslog(f"watermark measure {name} --plan plan --reference base -o {name}.table {logged}")
         trial.say(EXAMINER, from_json(Path(f"{name}.table.finding.json").read_bytes()))
@@ -74,7 +76,7 @@ def test_who_read_the_published_version_is_found_and_who_had_the_records_elsewhe
     Path("opening").write_bytes(encode_openings([trial.secrets[sealed]]))
     glasslog("watermark reveal coins.key --log log --policy policy --opening opening -o case")
 
-    how = "--case case --log log --policy policy --suspect-since 2027-02-01 --json"
+    how = "--case case --log log --policy policy --json"
     found = json.loads(glasslog(f"watermark test reader.table {how}"))
     assert (found["outcome"], found["grade"]) == ("linked", "evidence")
     assert "was trained on the published dataset, or on text from a model trained on it" in found["says"]

@@ -49,6 +49,7 @@ def rule(name: str, state: str, note: str | None = None) -> TestedRule:
 
 
 COINS_RULES = tuple(rule(f"COINS-0{number}", "held") for number in range(1, 9))
+OTHER_FILES = {"grade": "lead", "rules": (*COINS_RULES, rule("B24", "broken", "another tokenizer"))}
 Z = "9.42"
 
 

@@ -64,11 +64,12 @@ def write_plan_inputs() -> None:
 
 def prepare_plan() -> None:
     """Stand in for the served model, which would need PyTorch: a prepared plan is logged without running it."""
-    from glasslog_lab.detection.watermark.measurement_plan import read_plan
+    from glasslog_lab.detection.watermark.measurement_plan import choose_owner_weighting, read_plan
     from glasslog_lab.detection.watermark.plan_settings import find_given_model
     from glasslog_lab.detection.watermark.probabilities_file import describe_inputs
     from support.weights_files import Given, make_safetensors
 
+    choose_owner_weighting(read_plan(Path("plan")))
     shutil.copyfile("plan/prompts.jsonl", "plan/texts.jsonl")
     metadata = {"version": 1, "model": find_given_model("model", "")[0], **describe_inputs(read_plan(Path("plan")))}
     metadata["checksum"] = sha256(b"").hexdigest()

@@ -31,7 +31,7 @@ from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import GradedFinding, Method
-from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
+from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, File, Organisation, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import Author, Key
 from glasslog.predicates.watermark import Beacon, NamedSuspects, WatermarkCommitment, WatermarkPlan, WatermarkSecret
@@ -153,8 +153,13 @@ class Trial:
         """State the coins of so many secrets that nobody else needs to know."""
         return self.say(author, *map(make_announcement, range(count)))
 
-    def state_model(self, root: bytes = SUSPECT, author: str = MAKER) -> int:
-        said = Model(name="assistant", format="safetensors", content_root=Commitment(digest={TENSORS: root}))
+    def state_model(self, root: bytes = SUSPECT, author: str = MAKER, files: Mapping[str, bytes] | None = None) -> int:
+        listed = [
+            File(name=name, bytes=len(data), digest=fix(data).digest) for name, data in sorted((files or {}).items())
+        ]
+        said = Model(
+            name="assistant", format="safetensors", content_root=Commitment(digest={TENSORS: root}), files=tuple(listed)
+        )
         return self.say(author, said.statement(Subject("assistant", {TENSORS: root})))
 
     def introduce(self, author: str, organisation: str) -> int:

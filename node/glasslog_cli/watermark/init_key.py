@@ -42,7 +42,14 @@ from glasslog_lab.detection.watermark.key_setup import (
     fetch_bundle,
     wait_for_beacon,
 )
-from glasslog_lab.detection.watermark.measurement_plan import PROBABILITIES, TEXTS, Plan, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import (
+    PROBABILITIES,
+    SETTINGS,
+    TEXTS,
+    Plan,
+    choose_owner_weighting,
+    read_plan,
+)
 from glasslog_lab.detection.watermark.plan_settings import find_given_model
 from glasslog_lab.detection.watermark.probabilities_file import CANDIDATES, check_prepared
 from glasslog_lab.detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
@@ -113,8 +120,9 @@ def init(  # noqa: PLR0913 - a command's options
     sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment: the key, the test
     plan and the number of attempts are in the log before any suspect exists.
 
-    If the plan has the weighting owner-v2, the command first runs the model to write the plan's probabilities, and its
-    texts if it has only prompts. That needs the model's weights, PyTorch and transformers.
+    Given the model's weights, a new text plan gets the weighting owner-v2, unless it names another. The command then
+    first runs the model to write the plan's probabilities, and its texts if it has only prompts. That needs PyTorch and
+    transformers.
 
     The command waits for the institute's next beacon value, usually less than an hour, or seconds on a testnet. You can
     interrupt it: the same command resumes, and logs nothing twice.
@@ -128,7 +136,7 @@ def init(  # noqa: PLR0913 - a command's options
     opened, trusted = Vault.open(vault), load_node_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         require_institute(client, node, institute, policy)
-        if test_plan.needs_probabilities:
+        if test_plan.needs_probabilities or _gets_owner_weighting(test_plan, model, opened):
             test_plan = _prepare_plan(test_plan, model, root)
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
@@ -141,6 +149,20 @@ def init(  # noqa: PLR0913 - a command's options
     prepared.finish()
     value = {"key": str(output), "written": is_new, **derived.to_value()}
     print_result(value, derived.describe(output, vault, plan, is_new=is_new), json=as_json)
+
+
+def _gets_owner_weighting(plan: Plan, model: str, vault: Vault) -> bool:
+    """Return whether a plan is a new one for text, which names no weighting and can get the stronger one (B20).
+
+    A plan that already has a key must not change, or suspects could no longer be tested for that key.
+    """
+    if plan.inputs or plan.names_weighting or not _has_weights(model):
+        return False
+    return not any(setup.has_plan(plan) for setup in KeySetup.list_all(vault, "text"))
+
+
+def _has_weights(model: str) -> bool:
+    return is_url(model) or Path(model).is_dir()
 
 
 def _prepare_plan(plan: Plan, model: str, root: str) -> Plan:
@@ -157,7 +179,7 @@ def _prepare_plan(plan: Plan, model: str, root: str) -> Plan:
 
 
 def _compute_probabilities(plan: Plan, model: str, root: str) -> None:
-    if not is_url(model) and not Path(model).is_dir():
+    if not _has_weights(model):
         fact = f"{plan.folder} has no {PROBABILITIES} yet, and computing it needs the model's weights"
         refuse("COINS-10", fact, "give the model's folder or URL as --model")
     try:
@@ -166,10 +188,16 @@ def _compute_probabilities(plan: Plan, model: str, root: str) -> None:
     except ImportError as error:
         raise lacks_package(PROBABILITIES, error.name or "numpy") from None
 
+    served = LanguageModel.open(model)  # before the plan changes, so that a model that cannot run leaves it as it was
+    if not plan.needs_probabilities:
+        plan = choose_owner_weighting(plan)
+        print_error(f"wrote the weighting {plan.settings.weighting} into {plan.folder / SETTINGS}")
+    if plan.probabilities is not None:
+        return
     missing = PROBABILITIES if plan.texts else f"{TEXTS} and {PROBABILITIES}"
     print_error(f"running the model to write {missing} in {plan.folder}. If you interrupt it, the same command resumes")
     with show_steps() as steps:
-        prepare_plan(plan, LanguageModel.open(model), root, steps)
+        prepare_plan(plan, served, root, steps)
     print_error(
         f"the plan is prepared. An examiner will see its texts, and your model's {CANDIDATES} likeliest tokens at each "
         "position in them"

@@ -208,6 +208,13 @@ async function ageOf(claims: Claims, sides: Sides, work: LoggedWork): Promise<nu
 
 // --- its author (DS4) ---
 
+/** Return whether a watermark test measured another tokenizer or configuration than the suspect's own (B24). */
+export function hasOtherFiles(claim: AnyFinding): boolean {
+  return (
+    claim.kind !== "finding:v1" && claim.predicate.rules.some(({ rule, state }) => rule === "B24" && state === "broken")
+  );
+}
+
 /** Return whether a finding counts, as far as that depends on its author and on nothing that the works declare. */
 async function weighAuthor(claims: Claims, pair: Pair): Promise<Weight> {
   const { claim, earlier, later, key, owner } = pair;
@@ -217,6 +224,7 @@ async function weighAuthor(claims: Claims, pair: Pair): Promise<Weight> {
   if (pair.outcome === "linked" && claim.author === later.entry?.author) return "counts";
   if (await isByParty(claims, pair)) return "party";
   if (!isExaminer(claim)) return "untrusted";
+  if (hasOtherFiles(claim)) return "faulty";
   const { reference } = claim.predicate;
   const citesKey = isKeyed(claim) && digestOf(reference, STATEMENT);
   return citesKey && !(await findCited(claims, claim, reference)) ? "faulty" : "counts";

@@ -7,7 +7,7 @@ import { type LoggedWork, toWork } from "./declared-bases.ts";
 import { marksRecords, worstOutcome } from "./examiner-checks.ts";
 import { isQuoted } from "./examiners.ts";
 import { nameSide, nameTest, summarizeLink } from "./finding-text.ts";
-import type { WeighedFinding } from "./finding-weighing.ts";
+import { hasOtherFiles, type WeighedFinding } from "./finding-weighing.ts";
 import { joinSentences } from "./formatting.ts";
 import { gradeLogged } from "./grading.ts";
 import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
@@ -99,10 +99,14 @@ export function markFormer(results: WeighedResults, { claim }: WeighedResult): S
   return former && say("headline.former", { model: nameSide(former), digest: artifactKey(former).slice(0, 16) });
 }
 
+function nameFault({ claim }: WeighedFinding): string {
+  return hasOtherFiles(claim) ? "files" : "key";
+}
+
 /** Return why a result does not count; nothing if it does. */
 export function explainWeight(result: WeighedResult): Sentence | undefined {
   if (result.weight === "counts") return undefined;
-  const fault = "run" in result ? result.fault : "key";
+  const fault = "run" in result ? result.fault : nameFault(result);
   const reason = result.weight === "faulty" ? ["faulty", fault].join(".") : result.weight;
   return say(`headline.discounted.${reason}`, { author: result.claim.author });
 }

@@ -16,6 +16,9 @@ from hypothesis import strategies as st
 from glasslog.claims import Answer, Judgement, Outcome
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
+from glasslog.claims.disputes.finding_weighing import WeighedFinding
+from glasslog.claims.disputes.result_sentences import explain_weight
+from glasslog.claims.lineage.declared_bases import find_work
 from glasslog.detection.grading import count_tries, format_odds, recompute_grade
 from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog.gate.submission_check import find_statement_faults
@@ -32,6 +35,7 @@ from support.graded_findings import (
     NEGATIVE,
     OF_DATA,
     OF_WEIGHTS,
+    OTHER_FILES,
     UNABLE,
     UNTESTED,
     graded,
@@ -384,3 +388,14 @@ def test_gate_passes_graded_findings_and_names_the_version_that_is_known() -> No
     assert fault.code == "GATE-04"
     assert "did you mean urn:glasslog:predicate:finding:v2?" in fault.fact
     assert Finding.type_uri() == "urn:glasslog:predicate:finding:v1"
+
+
+@pytest.mark.parametrize("state", ["unknown", "broken"])
+def test_lead_from_another_tokenizer_does_not_flag_the_attested_model(state: str) -> None:
+    """B24 and DS6: a lead flags its suspect, unless the log shows that something else was measured."""
+    lead = OTHER_FILES | {"rules": (*COINS_RULES, rule("B24", state))}
+    claims = make_story().drop("finding").add("test", Step(EXAMINER, graded(**lead))).tell().claims
+    (claim,) = claims.of(GradedFinding, TENSORS, root("student"))
+    finding = WeighedFinding(claims, claim, find_work(claims, root("student")))
+    assert (finding.grade, finding.flags) == ("lead", state == "unknown")
+    assert ("tokenizer" in " ".join(explain_weight(finding))) == (state == "broken")

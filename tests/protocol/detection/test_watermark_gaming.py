@@ -410,3 +410,46 @@ def test_no_other_plan_gives_a_lead_if_either_has_probabilities(logged, handed) 
 @pytest.mark.parametrize(("logged", "handed"), [(PREPARED, {"temperature": "1"}), (EARLIER, {"texts": fix(b"other")})])
 def test_an_apis_own_temperature_and_an_earlier_plan_still_give_a_lead(logged, handed) -> None:
     assert judge_by_other_plan(logged, handed).grade == "lead"
+
+
+# --- the suspect's tokenizer and configuration (B24) ---------------------------------------------------
+
+PUBLISHER = f"acme@{MAKER}"
+OWN_FILES = {"config.json": b"two layers", "tokenizer.json": b"its own", "tokenizer_config.json": b"plain"}
+RENUMBERED = OWN_FILES | {"tokenizer.json": b"renumbered with the key"}
+
+
+@pytest.mark.parametrize(
+    ("attested", "state"),
+    [
+        pytest.param([(MAKER, OWN_FILES | {"README.md": b"card", "tokenizer.model": b"spare"})], "held", id="same"),
+        pytest.param([(MAKER, RENUMBERED)], "broken", id="other-tokenizer"),
+        pytest.param([(MAKER, OWN_FILES | {"added_tokens.json": b"more"})], "broken", id="file-removed"),
+        pytest.param(
+            [(MAKER, {"config.json": b"two layers", "tokenizer.json": b"its own"})], "broken", id="file-added"
+        ),
+        pytest.param([(MAKER, {})], "unknown", id="only-weights"),
+        pytest.param([], "unknown", id="dated-by-the-examiner"),
+        pytest.param([(PUBLISHER, RENUMBERED)], "broken", id="publisher"),
+        pytest.param([(MAKER, RENUMBERED), (MAKER, OWN_FILES)], "held", id="decoy-first"),
+        pytest.param([(OWNER, OWN_FILES), (MAKER, RENUMBERED), (INSTITUTE, OWN_FILES)], "broken", id="by-others"),
+    ],
+)
+def test_evidence_needs_the_tokenizer_and_configuration_of_whoever_dates_the_suspect(
+    attested: list[tuple[str, dict[str, bytes]]], state: str
+) -> None:
+    trial, coins, key = begin()
+    trial.admit(PUBLISHER)
+    for author, files in attested:
+        trial.state_model(author=author, files=files)
+    digests = {name: sha256(data).hexdigest() for name, data in OWN_FILES.items()}
+    table = measure(teach(key), think("base"), trial, suspect_files=digests)
+    trial.log_finding(table, coins)
+    judged = trial.judge(table, coins, since="2099-01-01")
+    assert {rule: found for rule, found in states(judged).items() if found != "held"} == (
+        {} if state == "held" else {"B24": state}
+    )
+    assert (states(judged)["B24"], judged.grade) == (state, "evidence" if state == "held" else "lead")
+    given = WatermarkInputs(table, sha256(table.encode()).digest())
+    logged = GradedFinding.read(make_finding(given, trial.open(coins), judged, Organisation(name=EXAMINER)))
+    assert recompute_grade(replace(logged, grade="evidence")).grade == judged.grade

@@ -127,6 +127,10 @@ class KeySetup:
         states = ((path, _read_state(path)) for path in sorted((vault.path / "coins").glob("*.json")))
         return [cls(vault, path, state) for path, state in states if state is not None and state.wanted.use == use]
 
+    def has_plan(self, plan: Plan) -> bool:
+        """Return whether this setup commits to the plan, as its folder is now."""
+        return not _list_differences(plan, from_json(self._state.plan))
+
     @property
     def entry(self) -> str:
         """The secret's ID in the vault."""

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from glasslog.detection.watermark.suspect_files import REFERENCE_FILES, SUSPECT_FILES
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS
 from glasslog_artifacts.progress_steps import Steps
@@ -63,6 +64,7 @@ def measure_versions(
             odds[-1].append(first - second)
             steps("records", number * len(plan.inputs) + done, 2 * len(plan.inputs))
     about = make_table_header({TENSORS: root}, "weights", describe_plan(plan)) | {"reference": {TENSORS: other.hex()}}
+    about |= {SUSPECT_FILES: suspect.digest_files(), REFERENCE_FILES: reference.digest_files()}
     return tabulate_choices(about, *odds)
 
 

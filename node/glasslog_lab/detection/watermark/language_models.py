@@ -8,6 +8,7 @@ import re
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
+from hashlib import sha256
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -17,6 +18,7 @@ from weakref import WeakSet
 import numpy as np
 from numpy.typing import NDArray
 
+from glasslog.detection.watermark.suspect_files import is_tokenizer_or_configuration
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.files.file_listing import Place, find_size
 from glasslog_artifacts.files.locations import is_url, mask_credentials, resolve
@@ -25,7 +27,7 @@ from glasslog_artifacts.progress import show_transfer
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.model_files import Progress, list_files, open_file
 from glasslog_host.errors import refuse
-from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.install_command_hints import advise_packages, lacks_package
 from glasslog_host.text_files import quote
@@ -38,6 +40,7 @@ type Torch = Any  # torch and transformers are optional
 SCORES_BYTES = 256 << 20  # logits of one forward pass
 _ON_GPU = 4  # multiplier of SCORES_BYTES on a GPU
 _COPY_BYTES = 4 << 20
+_TOKENIZER_BYTES_MAX = 1 << 30
 _PLACES_AT_ONCE = 256
 _PROMPTS_AT_ONCE = 16
 _WEIGHTS = (*STANDARD_WEIGHTS, "pytorch_model.bin", "pytorch_model.bin.index.json")
@@ -116,6 +119,11 @@ class LanguageModel:
         if measured.content_root is None:
             refuse("COINS-21", f"{quote(self.name)} has no content root: {measured.no_root}")
         return measured.content_root
+
+    def digest_files(self) -> dict[str, str]:
+        """Return the hexadecimal SHA-256 of each tokenizer and configuration file, which no content root covers."""
+        paths = [path for path in self.folder.iterdir() if is_tokenizer_or_configuration(path.name) and path.is_file()]
+        return {path.name: sha256(read_small(path, _TOKENIZER_BYTES_MAX)).hexdigest() for path in paths}
 
     def has_words_of(self, tokenizer: Tokenizer) -> bool:
         """Return whether the model's vocabulary includes all of a tokenizer's tokens, with the same IDs."""

@@ -21,11 +21,17 @@ from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
 from glasslog_host.errors import refuse
-from glasslog_host.files.file_io import cannot_read, read_small
+from glasslog_host.files.file_io import cannot_read, read_small, write_atomically
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 from glasslog_lab.detection.watermark.key_file import Use
-from glasslog_lab.detection.watermark.plan_settings import OWNER_WEIGHTING, Settings, SuspectList, read_settings
+from glasslog_lab.detection.watermark.plan_settings import (
+    OWNER_WEIGHTING,
+    Settings,
+    SuspectList,
+    add_owner_weighting,
+    read_settings,
+)
 
 TEXTS, PROMPTS, INPUTS = "texts.jsonl", "prompts.jsonl", "inputs.jsonl"
 TOKENIZER, SETTINGS = "tokenizer.json", "plan.toml"
@@ -63,6 +69,7 @@ class Plan:
     digests: dict[str, bytes]
     suspects: SuspectList | None = None
     probabilities: bytes | None = field(default=None, repr=False)
+    names_weighting: bool = False
 
     @property
     def needs_probabilities(self) -> bool:
@@ -117,7 +124,19 @@ def read_plan(folder: Path) -> Plan:
     config = read_settings(folder / SETTINGS, read(SETTINGS), for_inputs=bool(inputs))
     path = None if tokenizer is None else folder / TOKENIZER
     plan = Plan(folder, config.settings, config.references, texts, prompts, inputs, path, digests, config.suspects)
-    return replace(plan, probabilities=read(PROBABILITIES)) if plan.needs_probabilities else plan
+    probabilities = read(PROBABILITIES) if plan.needs_probabilities else None
+    return replace(plan, probabilities=probabilities, names_weighting=config.names_weighting)
+
+
+def choose_owner_weighting(plan: Plan) -> Plan:
+    """Write the weighting ``owner-v2`` into the settings of a text plan that names none, and return the changed plan.
+
+    The folder has to say so itself, because an examiner gets only the folder. Raises as ``read_plan``, and FILE-08.
+    """
+    path = plan.folder / SETTINGS
+    settings = read_small(path, FILE_BYTES_MAX) if SETTINGS in plan.digests else b""
+    write_atomically(path, add_owner_weighting(settings))
+    return read_plan(plan.folder)
 
 
 def _list_names(folder: Path) -> set[str]:

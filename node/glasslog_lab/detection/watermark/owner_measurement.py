@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from glasslog.detection.watermark.suspect_files import REFERENCE_FILES, SUSPECT_FILES
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS
 from glasslog_artifacts.progress_steps import Steps, count_steps
@@ -64,7 +65,8 @@ class OwnerExamination:
         reference, pairs = self._match_reference(self._choose_reference_tokenizer(tokenizer), matched.known)
         on_positions = count_steps(self._steps, "places", 2 * _count_positions(pairs))
         preferences = matched.read(pairs, on_positions), reference.read(pairs, on_positions)
-        return self._tabulate(pairs, *preferences, self._describe({TENSORS: root}, "weights"))
+        about = self._describe({TENSORS: root}, "weights") | {SUSPECT_FILES: suspect.digest_files()}
+        return self._tabulate(pairs, *preferences, about)
 
     def measure_echoes(self, saved: SavedOutputs, root: bytes | None) -> Table:
         """Build the score table from an API's log-probabilities of the plan's texts.
@@ -140,7 +142,7 @@ class OwnerExamination:
 
     def _describe(self, suspect: Mapping[str, bytes], access: str) -> dict[str, Any]:
         header = make_table_header(suspect, access, describe_plan(self._plan))
-        return header | {"reference": {TENSORS: self._root.hex()}}
+        return header | {"reference": {TENSORS: self._root.hex()}, REFERENCE_FILES: self._reference.digest_files()}
 
     def _tabulate(
         self, pairs: ScoredPairs, suspect: Preferences, reference: Preferences, about: Mapping[str, Any]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
@@ -17,9 +18,9 @@ from glasslog.predicates.model import Model
 from glasslog_artifacts.files.locations import is_url, resolve
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import read_small
-from glasslog_host.text_files import TextError, in_utf8, parse_table, quote
+from glasslog_host.text_files import TextError, decode_text, in_utf8, parse_table, quote
 
-WEIGHTING = "reference-v1"
+WEIGHTING = "reference-v1"  # of a stored plan that names none; `watermark init` names the other in a new one
 OWNER_WEIGHTING = "owner-v2"  # the score that uses the served model's probabilities (B22)
 _ROOT = re.compile(rf"(?:{TENSORS}:)?([0-9a-f]{{64}})", re.IGNORECASE)
 _DIGEST = re.compile("(?:sha256:)?([0-9a-f]{64})", re.IGNORECASE)
@@ -62,6 +63,7 @@ class PlanConfig(NamedTuple):
     settings: Settings
     references: tuple[str, ...] = ()
     suspects: SuspectList | None = None
+    names_weighting: bool = False
 
 
 def read_settings(path: Path, data: bytes | None, *, for_inputs: bool) -> PlanConfig:
@@ -90,7 +92,16 @@ def read_settings(path: Path, data: bytes | None, *, for_inputs: bool) -> PlanCo
         fact = f"{path}: the weighting {OWNER_WEIGHTING} is for texts, but this plan has inputs"
         refuse("COINS-10", fact, "remove the line with weighting")
     settings = Settings(**{**{name: getattr(defaults, name) for name in known}, **given})
-    return PlanConfig(settings, _read_references(path, table.get("references", [])), _read_suspects(path, table))
+    references = _read_references(path, table.get("references", []))
+    return PlanConfig(settings, references, _read_suspects(path, table), names_weighting="weighting" in table)
+
+
+def add_owner_weighting(data: bytes) -> bytes:
+    """Return a valid ``plan.toml`` that names no weighting, with ``OWNER_WEIGHTING`` added."""
+    text = decode_text(data)
+    if text.lstrip().startswith("{"):  # ``parse_table`` also reads JSON
+        return json.dumps({"weighting": OWNER_WEIGHTING, **parse_table(data)}, indent=1).encode() + b"\n"
+    return f'weighting = "{OWNER_WEIGHTING}"\n{text}'.encode()  # first, or it could become a key of a table
 
 
 def _read_setting(path: Path, name: str, value: Any) -> Any:  # noqa: ANN401 - as TOML has it

@@ -14,6 +14,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from glasslog.detection.watermark.suspect_files import REFERENCE_FILES, SUSPECT_FILES
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
@@ -75,7 +76,7 @@ class Examination:
         longest = min(self.longest, suspect.longest)
         passages = split_texts(self.tokenizer.cut(self.plan.texts), self.plan.settings, longest)
         about = self._describe({TENSORS: root}, "weights", describe_plan(self.plan))
-        return self._measure(passages, suspect, about)
+        return self._measure(passages, suspect, about | {SUSPECT_FILES: suspect.digest_files()})
 
     def measure_answers(self, gathered: SavedOutputs, root: bytes | None = None, *, as_text: bool = False) -> Table:
         """Build the score table of saved outputs, from their log-probabilities unless there are none or ``as_text``.
@@ -117,7 +118,8 @@ class Examination:
         return self._measure(passages, recorded, self._describe(digests, "logits", plan) | counts)
 
     def _describe(self, suspect: Mapping[str, bytes], access: str, plan: WatermarkPlan) -> dict[str, Any]:
-        return make_table_header(suspect, access, plan) | {"reference": {TENSORS: self.root.hex()}}
+        reference = {"reference": {TENSORS: self.root.hex()}, REFERENCE_FILES: self.reference.digest_files()}
+        return make_table_header(suspect, access, plan) | reference
 
     def _measure(self, passages: Iterable[Passage], suspect: Scorer | None, about: Mapping[str, Any]) -> Table:
         settings, read = self.plan.settings, [*passages]
@@ -299,7 +301,8 @@ class SuspectMeasurement:
             rows += [json.dumps({"prompt": prompt, "answer": text}, ensure_ascii=False) for prompt, text in outputs]
             left = [prompt for prompt, text in outputs if read_output(prompt, text).problem]
         write_atomically(self.kept, "".join(f"{row}\n" for row in rows).encode())
-        return examination.measure_answers(self._read_outputs(self.kept, as_text=True), root, as_text=True)
+        table = examination.measure_answers(self._read_outputs(self.kept, as_text=True), root, as_text=True)
+        return replace(table, about={**table.about, SUSPECT_FILES: suspect.digest_files()})
 
     def _require_prompts(self) -> None:
         if not self.plan.prompts:

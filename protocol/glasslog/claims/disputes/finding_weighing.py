@@ -16,6 +16,7 @@ from glasslog.claims.index.weights_attribution import is_searchable, list_produc
 from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, list_sources, list_teachers
 from glasslog.detection.finding_text import name_resource
 from glasslog.detection.grading import grade_logged
+from glasslog.detection.watermark.suspect_files import FILES_RULE
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import (
@@ -142,7 +143,7 @@ class WeighedFinding:
             return Weight.PARTY
         if not claims.is_examiner(claim):
             return Weight.UNTRUSTED
-        return Weight.FAULTY if has_false_key(claims, claim) else Weight.COUNTS
+        return Weight.FAULTY if has_false_key(claims, claim) or has_other_files(claim) else Weight.COUNTS
 
     @cached_property
     def owner(self) -> str | None:
@@ -415,6 +416,12 @@ def has_false_key(claims: Claims, claim: AnyFinding) -> bool:
     reference = claim.predicate.reference
     cites_key = _is_keyed(claim) and digest_of(reference, STATEMENT) is not None
     return cites_key and _find_cited(claims, claim, reference) is None
+
+
+def has_other_files(claim: AnyFinding) -> bool:
+    """Return whether a watermark test measured another tokenizer or configuration than the suspect's own (B24)."""
+    rules = claim.predicate.rules if isinstance(claim.predicate, GradedFinding) else ()
+    return any((rule.rule, rule.state) == (FILES_RULE, "broken") for rule in rules)
 
 
 def marks_records(key: Claim[Predicate] | None) -> bool:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import cast
 
 from glasslog.claims.disputes.examiners import QUOTED, Weight
-from glasslog.claims.disputes.finding_weighing import WeighedFinding, marks_records
+from glasslog.claims.disputes.finding_weighing import WeighedFinding, has_other_files, marks_records
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
@@ -105,5 +105,8 @@ def explain_weight(result: WeighedFinding | WeighedReplay) -> list[str]:
         return []
     reason: str = result.weight.value
     if result.weight is Weight.FAULTY:
-        reason += f".{result.fault or 'segment'}" if isinstance(result, WeighedReplay) else ".key"
+        if isinstance(result, WeighedReplay):
+            reason += f".{result.fault or 'segment'}"
+        else:
+            reason += ".files" if has_other_files(result.claim) else ".key"
     return [say(f"headline.discounted.{reason}", author=result.claim.author)]

@@ -27,6 +27,7 @@ from glasslog.predicates.examiner_results import (
     WeightWatermarkFinding,
 )
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Resource
+from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import Author
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkSecret
@@ -133,6 +134,7 @@ def count_attempts(
     findings = [claim for name, digest in suspect.items() for claim in everyone.of(GradedFinding, name, digest)]
     firsts = _find_first(everyone, suspect), _find_first(claims, suspect, besides=owners)
     entries = {claim.index: _to_entry(claims, claim) for claim in (*findings, *firsts) if claim is not None}
+    models = [claim for name, digest in suspect.items() for claim in everyone.of(Model, name, digest)]
     compared = _find_first(own, reference)
     sealed = Counter(author for author, index, _ in claims.store.seals() if case.born < index < until)
     kind = type(case.announced.predicate)  # a secret is testable only as what it was announced for (WW10)
@@ -154,6 +156,7 @@ def count_attempts(
         publishers_sealed=sum(count for author, count in sealed.items() if sponsor_of(author) is not None),
         sponsors=frozenset(sponsors),
         is_disowned=announced is not None and announced.disowned_at is not None,
+        models=tuple([_to_entry(claims, claim) for claim in models]),
     )
 
 

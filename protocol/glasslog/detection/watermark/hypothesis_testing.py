@@ -18,6 +18,7 @@ from glasslog.detection.publisher_checks import PUBLISHER_RULE, check_trust
 from glasslog.detection.watermark.g_value_scoring import correlate, max_z_score
 from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
+from glasslog.detection.watermark.suspect_files import SUSPECT_FILES, check_files
 from glasslog.detection.watermark.token_pair_score_table import Table, has_probabilities
 from glasslog.encoding.codec import Value
 from glasslog.errors import DecodeError
@@ -111,6 +112,11 @@ def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | No
     suspect = read_digests(table, "suspect")
     history = trace_suspect(suspect, given.digest, case, counted)
     own = [_check_sources(given, case, history.logged, counted), _check_texts(table, case)]
+    if SUSPECT_FILES in table.about:  # the examiner ran the model itself
+        others = _list_independent(case, history, counted)
+        # A publisher's entry proves no date, but it does say which files its release has.
+        dating = _find_dating_entry(case, history, counted) or next(iter(others), None)
+        own.append(check_files(read_digests(table, SUSPECT_FILES), dating, () if counted is None else counted.models))
     result = judge(given, case, counted, history, own, lambda key: Score(correlate(table, key).z, max_z_score(table)))
     if result.outcome == "unable":
         return result
@@ -153,8 +159,8 @@ def judge(
     ``score`` returns None if nothing was measured. The caller words every outcome but `unable`.
     """
     (entries, logged, commitment), (secret, drawn) = history, case.rules
-    accusers = {*list_owners(case, counted), *([] if logged is None else [logged.author])}
-    age, reveal = _check_age(case, entries, given.since, accusers), _check_reveal(case, entries, counted)
+    age = _check_age(case, entries, given.since, _find_dating_entry(case, history, counted))
+    reveal = _check_reveal(case, entries, counted)
     rules = [commitment, secret, age, reveal, *own, _check_beacon(drawn, case, counted)]
     broken = [rule for rule in rules if rule.state == "broken" and rule.rule in _BLOCKING_RULES]
     lean = None if broken or case.key is None else score(case.key)
@@ -175,7 +181,7 @@ def judge(
 
 
 def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
-    """Return the digests of a table's ``suspect`` or ``reference``, or an empty mapping if that field is absent.
+    """Return the digests of a table's field, such as ``suspect``, or an empty mapping if the field is absent.
 
     Raises:
         DecodeError: COINS-09 if the field is malformed.
@@ -296,12 +302,24 @@ def _find_reveal(case: VerifiedCase, counted: LogCounts | None) -> int:
     return case.size if counted is None or counted.opened is None else min(case.size, counted.opened)
 
 
+def _list_independent(case: VerifiedCase, history: SuspectHistory, counted: LogCounts | None) -> list[CaseEntry]:
+    """Return the attestations of the suspect, other than findings, by neither the owner nor the examiner."""
+    accusers = {*list_owners(case, counted), *([] if history.logged is None else [history.logged.author])}
+    stated = (entry for entry in history.entries if not isinstance(entry.predicate, GradedFinding))
+    return [entry for entry in stated if entry.author not in accusers]
+
+
+def _find_dating_entry(case: VerifiedCase, history: SuspectHistory, counted: LogCounts | None) -> CaseEntry | None:
+    """Return the first independent attestation of the suspect by a member."""
+    return next((entry for entry in _list_independent(case, history, counted) if entry.is_by_member), None)
+
+
 def _check_age(
-    case: VerifiedCase, entries: Sequence[CaseEntry], since: str | None, accusers: Collection[str]
+    case: VerifiedCase, entries: Sequence[CaseEntry], since: str | None, first: CaseEntry | None
 ) -> TestedRule:
     """Check that the suspect is newer than the key, according to the log or else to the examiner.
 
-    Any entry about the suspect proves that it existed by then. Only another member's entry shows that it is new.
+    Any entry about the suspect proves that it existed by then. Only ``first``, another member's, shows that it is new.
     """
     born = format_timestamp(case.time)
     if entries and entries[0].index <= case.born:
@@ -309,8 +327,6 @@ def _check_age(
             "finding.watermark.rule.older", leaf=entries[0].index, time=format_timestamp(entries[0].time), born=born
         )
         return _rule("COINS-03", "broken", note)
-    stated = (entry for entry in entries if not isinstance(entry.predicate, GradedFinding))
-    first = next((entry for entry in stated if entry.is_by_member and entry.author not in accusers), None)
     if since is not None:
         known = born[: len(since)]
         state: State = "broken" if since < known else "unknown" if since == known else "held"

@@ -37,6 +37,7 @@ class LogCounts:
         publishers_sealed: As ``sealed``, by all publishers together.
         sponsors: The sponsors of an owner that is a publisher.
         is_disowned: Whether the owner has disowned the announcement (PB7).
+        models: The model attestations of the suspect, which list its files.
     """
 
     size: int
@@ -52,6 +53,7 @@ class LogCounts:
     publishers_sealed: int = 0
     sponsors: frozenset[str] = frozenset()
     is_disowned: bool = False
+    models: tuple[CaseEntry, ...] = ()
 
 
 def list_tries(

@@ -16,7 +16,13 @@ from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import OperatingError
-from glasslog_lab.detection.watermark.measurement_plan import Choice, attest_plan, list_differences, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import (
+    Choice,
+    attest_plan,
+    choose_owner_weighting,
+    list_differences,
+    read_plan,
+)
 from glasslog_lab.detection.watermark.plan_settings import Settings, SuspectList
 from glasslog_lab.sealing.vault import Vault
 from support.command_line import run_command
@@ -226,3 +232,26 @@ def test_the_statement_fixes_what_a_measurement_uses(folder: Path) -> None:
         "the references differ",
         "the list of suspects differs",
     ]
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        None,
+        b"places = 9",
+        "places = 9\r\n".encode("utf-16"),
+        b'{"places": 9}',
+        f'[suspects]\nlist = "{"ab" * 32}"\ncount = 3\n'.encode(),
+    ],
+    ids=["no-file", "plain", "utf-16", "json", "table"],
+)
+def test_choosing_the_owner_weighting_changes_no_other_setting(folder: Path, settings: bytes | None) -> None:
+    (folder / "plan.toml").unlink(missing_ok=True)
+    if settings is not None:
+        (folder / "plan.toml").write_bytes(settings)
+    before = read_plan(folder)
+    assert (before.settings.weighting, before.names_weighting) == ("reference-v1", False)
+    choose_owner_weighting(before)
+    after = read_plan(folder)
+    assert (after.settings, after.suspects) == (replace(before.settings, weighting="owner-v2"), before.suspects)
+    assert after.names_weighting
