@@ -139,7 +139,8 @@ def test_a_new_plan_gets_the_stronger_weighting(case: Case) -> None:
 
 @pytest.mark.parametrize("why", ["it has a key", "it names the weighting"])
 def test_a_plan_keeps_the_earlier_weighting(case: Case, tmp_path: Path, why: str) -> None:
-    plan = case.write_plan(tmp_path / "plan", places=10_000 + len(why))
+    plan = case.write_plan(tmp_path / "plan")
+    (plan / "prompts.jsonl").write_text(json.dumps(why))  # or the other tests' plans would be this one
     if why == "it has a key":
         glasslog(*case.list_init_words(plan, "stored", "ab" * 32))
     else:

@@ -50,7 +50,7 @@ from glasslog_lab.detection.watermark.measurement_plan import (
     choose_owner_weighting,
     read_plan,
 )
-from glasslog_lab.detection.watermark.plan_settings import find_given_model
+from glasslog_lab.detection.watermark.plan_settings import OWNER_WEIGHTING, find_given_model
 from glasslog_lab.detection.watermark.probabilities_file import CANDIDATES, check_prepared
 from glasslog_lab.detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab.sealing.vault import Vault
@@ -158,7 +158,13 @@ def _gets_owner_weighting(plan: Plan, model: str, vault: Vault) -> bool:
     """
     if plan.inputs or plan.names_weighting or not _has_weights(model):
         return False
-    return not any(setup.has_plan(plan) for setup in KeySetup.list_all(vault, "text"))
+    if any(setup.has_plan(plan) for setup in KeySetup.list_all(vault, "text")):
+        print_error(
+            f"the vault already has a secret for this plan, so it keeps the weighting {plan.settings.weighting}. For "
+            f'the stronger one, copy the folder, and begin its {SETTINGS} with weighting = "{OWNER_WEIGHTING}"'
+        )
+        return False
+    return True
 
 
 def _has_weights(model: str) -> bool:
