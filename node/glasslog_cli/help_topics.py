@@ -27,7 +27,7 @@ EXIT_CODES = {
 }
 VARIABLES = {
     "GLASSLOG_CONTEXT": "The context to use instead of the current one, or none.",
-    "GLASSLOG_NODE": "Default for --node. Unlike a context, it makes `attest` submit, unless that has -o.",
+    "GLASSLOG_NODE": "Default for --node. Unlike a context, it makes `attest` without -o submit, but never a test.",
     "GLASSLOG_LOG": "Default for --log.",
     "GLASSLOG_POLICY": "Default for --policy.",
     "GLASSLOG_ALLOWLIST": "Default for --allowlist. While it is set, `verify` takes only models.",

@@ -18,7 +18,7 @@ import typer
 from glasslog.text.plurals import count_of
 from glasslog_artifacts.datasets.index.index_location import IndexLocation, locate_index
 from glasslog_artifacts.files.locations import is_index_url, resolve
-from glasslog_cli.attest.destination import Destination, check_destination, emit, with_destination
+from glasslog_cli.attest.destination import Destination, check_destination, emit, with_destination, without_environment
 from glasslog_cli.attest.run import parse_digest
 from glasslog_cli.options import location_option, with_headings, with_options
 from glasslog_cli.output import print_error, print_result
@@ -151,7 +151,7 @@ def _replay(
         same = "same" if all(key in KEYS or found.get(key) == text for key, text in recorded.items()) else "different"
     _print_outcome(outcome)
     statement = replay_statement(journal, outcome, same_environment=same, note=options.note, data_roots=roots)
-    emit([cite_replayed(statement, to.node, options.publisher, print_error)], to)
+    emit([cite_replayed(statement, to.node, options.publisher, print_error)], without_environment(to))
     if outcome.state not in ("exact", "within-tolerance"):
         raise typer.Exit(EXIT_DIVERGED)
 

@@ -322,7 +322,8 @@ def announce_threshold(
         raise OperatingError("SEAL-14", f"{open_by} is not in the future, so the threshold would be overdue at once")
     _, leaf, _ = _read_threshold(entry, vault, bundle)
     emit([sealed_evaluation_thresholds.announce_threshold(leaf.commitment, name=name, open_by=open_by)], to)
-    step = format_command("vault", "threshold", "reveal", entry, vault=vault, bundle=bundle)
+    sending = {"node": to.node, "token_file": to.token_file, "spool": to.spool, "wait": to.node is not None}
+    step = format_command("vault", "threshold", "reveal", entry, vault=vault, bundle=bundle, **sending)
     print_error(f"Reveal it before {open_by}: {step}")
 
 

@@ -21,7 +21,7 @@ def print_with_verdict(lines: Iterable[str], status: int, *, has_warnings: bool 
 
 
 def describe_statuses(statuses: Iterable[ReleaseStatus]) -> Iterator[str]:
-    """Format what the log has against each release, as ``verify --log`` reports it. Claims are shown separately."""
+    """Format what the log has against each release, as ``verify`` reports it. Claims are shown separately."""
     for status in statuses:
         if objections := list(_describe_objections(status)):
             yield f"{status.work.predicate.NAME} {status.title} by {status.work.author} (log index {status.work.index})"

@@ -69,7 +69,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 ) -> None:
     """Withdraw one of your releases, pins or datasets.
 
-    `glasslog verify --log` refuses a withdrawn release or pin.
+    `glasslog verify` refuses a withdrawn release or pin.
     This lists what the withdrawal applies to, and the logged models that were made from it or learned from it.
     It asks before it sends anything, so a script needs --yes. It succeeds only once the log shows the withdrawal.
 

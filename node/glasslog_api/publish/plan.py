@@ -329,7 +329,7 @@ class ReleasePlan:
                 refuse("PUBLISH-05", fact, f"correct what was wrong, or {_NEW_VERSION}")
 
     def check_not_withdrawn(self) -> None:
-        """Refuse weights that their author withdrew: ``verify --log`` would refuse the new release too.
+        """Refuse weights that their author withdrew: ``verify`` would refuse the new release too.
 
         Raises:
             OperatingError: PUBLISH-05.

@@ -71,7 +71,7 @@ class WithdrawResult:
         version: The release's or dataset's version, or the commit of the pins if one was named; otherwise empty.
         publisher: The member or publisher who withdraws it.
         reason: The reason.
-        releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal, and
+        releases: Each ``NAME@VERSION`` of that publisher that ``verify`` refuses because of this withdrawal, and
             each ``AUTHOR/NAME@VERSION`` of another author that it stops for readers who accept that publisher.
         still_valid: Its other releases of the same weights, or other pins of these or of the source, which stay valid.
             For cause, also other authors' releases with the same name and version, which have other weights.

@@ -1,8 +1,8 @@
 """The options and code that print, write, spool or submit a command's attestations.
 
 A command that attests has a parameter ``to``, which ``with_destination`` expands into options, and ends with ``emit``.
-Nothing leaves the machine unless ``--node`` names a node, or GLASSLOG_NODE does and there is no ``-o``. A context sends
-only an urgent attestation: a withdrawal or a compromise notice.
+Nothing leaves the machine unless ``--node`` names a node, or GLASSLOG_NODE does for a command that only attests and has
+no ``-o``. A context sends only an urgent attestation: a withdrawal or a compromise notice.
 """
 
 from __future__ import annotations
@@ -122,16 +122,24 @@ def with_destination(command: Callable[..., None]) -> Callable[..., None]:
 
     @wraps(command)
     def run(*, to: Destination, **others: object) -> None:
-        command(to=_without_environment(to) if to.output is not None else to, **others)
+        # A file may be the first step of sealing an attestation, which a variable must not put into the log in clear.
+        command(to=without_environment(to) if to.output is not None else to, **others)
 
     return with_options(run, "to", Destination)
 
 
-def _without_environment(to: Destination) -> Destination:
-    """Return a destination with only the node and the spool of the command line.
+def with_finding_destination(command: Callable[..., None]) -> Callable[..., None]:
+    """Like ``with_destination``, for a command that examines a suspect. No variable makes its finding public."""
 
-    A file may be the first step of sealing an attestation, which a variable must not put into the log in clear.
-    """
+    @wraps(command)
+    def run(*, to: Destination, **others: object) -> None:
+        command(to=without_environment(to), **others)
+
+    return with_options(run, "to", Destination)
+
+
+def without_environment(to: Destination) -> Destination:
+    """Return a destination with only the node and the spool of the command line."""
     if "node" in to.from_environment:
         to = replace(to, node=None)
     if "spool" in to.from_environment:
@@ -255,10 +263,10 @@ def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -
     variables = [variable for name, variable in _VARIABLES.items() if name in to.from_environment]
     if not variables:
         return
-    if to.output is not None:
-        if to.node is not None or to.spool is not None:
-            return
-        note = f"nothing was sent, because {' and '.join(variables)} cannot submit what is written with -o"
+    if to.node is None and to.spool is None:
+        note = f"nothing was sent, because {' and '.join(variables)} cannot submit a test's result or a file of -o"
+    elif to.output is not None:
+        return
     elif "node" in to.from_environment and any(receipt.taken for receipt in receipts):
         note = f"submitted to the permanent log through {to.node}, because GLASSLOG_NODE is set"
     elif "spool" in to.from_environment and to.node is None:

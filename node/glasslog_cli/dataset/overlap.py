@@ -33,7 +33,7 @@ from glasslog_artifacts.datasets.ngrams.record_texts import SequenceSet
 from glasslog_artifacts.datasets.options import READING
 from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_artifacts.progress import show_stages
-from glasslog_cli.attest.destination import Destination, check_destination, emit, with_destination
+from glasslog_cli.attest.destination import Destination, check_destination, emit, with_finding_destination
 from glasslog_cli.dataset.options import DataOptions, Secret, with_data_options
 from glasslog_cli.options import (
     BeaconInstitute,
@@ -179,7 +179,7 @@ def respond(
     print_line(f"Next, anyone can run: {step}")
 
 
-@with_destination
+@with_finding_destination
 def verify(
     questions: Annotated[Path, typer.Argument(help="The challenge that `dataset overlap challenge` wrote.")],
     answers: Annotated[Path, typer.Argument(help="The response that `dataset overlap respond` wrote.")],

@@ -13,7 +13,7 @@ import typer
 from glasslog_api.model_argument_resolution import read_model
 from glasslog_artifacts.files.locations import as_location
 from glasslog_artifacts.progress import show_reading
-from glasslog_cli.attest.destination import Destination, check_destination, emit, with_destination
+from glasslog_cli.attest.destination import Destination, check_destination, emit, with_finding_destination
 from glasslog_cli.attest.fingerprint import require_numpy
 from glasslog_cli.model.local_weights import FollowLinks, Main
 from glasslog_cli.options import Indexed, LogOption, PolicyOption, location_argument, location_option
@@ -62,7 +62,7 @@ _OpenedOption = Annotated[
 ]
 
 
-@with_destination
+@with_finding_destination
 def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     *,
     suspect: Annotated[str, location_argument("The weights to examine.")],

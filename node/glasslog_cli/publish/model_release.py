@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json as json_text
 import sys
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
@@ -20,7 +20,7 @@ from glasslog_cli.attest.model_role_options import EvaluatorOption, TeacherOptio
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.release_summary import describe_publication, is_summarised
-from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
+from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command, join_words
 
@@ -246,7 +246,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     print_lines(_describe_public(publication) if dry_run else ())
     print_lines(describe_publication(publication, verbose=verbose))
     policy = policy or _find_other_policy(node)
-    print_lines(_describe_next(publication, model, policy, follow_links=follow_links))
+    asking = _choose_log_option(log, node, policy)
+    print_lines(_describe_next(publication, model, policy, asking, follow_links=follow_links))
 
 
 def _answer_yes(_question: str, _check: Callable[[str], str | None]) -> str:
@@ -327,7 +328,20 @@ def _find_other_policy(node: str | None) -> Path | None:
     return None if own is None or own.resolve() == default.path.resolve() else own
 
 
-def _describe_next(publication: Publication, model: str, policy: Path | None, *, follow_links: bool) -> Iterator[str]:
+def _choose_log_option(log: str | None, node: str | None, policy: Path | None) -> dict[str, object]:
+    """Return the option that ``verify`` needs to ask the log of this release, unless it finds a copy by itself."""
+    from glasslog_api.verify.request import find_copies
+
+    trusted = resolve_policy(policy)
+    if trusted is not None and not find_copies(None, trusted, offline=False).is_empty:
+        return {}
+    used = resolve_log(log, resolve_node(node))
+    return {"offline": True} if used is None else {"log": used.value}
+
+
+def _describe_next(
+    publication: Publication, model: str, policy: Path | None, asking: Mapping[str, object], *, follow_links: bool
+) -> Iterator[str]:
     """Yield what was written, and the command that verifies it."""
     from glasslog.bundle.model_proof import PROOF_NAME
     from glasslog_artifacts.byte_sizes import format_size
@@ -341,7 +355,7 @@ def _describe_next(publication: Publication, model: str, policy: Path | None, *,
     yield f"Wrote {publication.proof}"
     where = copy or model
     shown = mask_credentials(where) if "://" in where else Path(where)
-    options: dict[str, object] = {"publisher": publication.publisher}
+    options: dict[str, object] = {"publisher": publication.publisher, **asking}
     if copy is not None:
         yield f"Copied {files} and the proof to {copy}, and verified the copy."
     elif publication.left_out:

@@ -44,7 +44,7 @@ from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, selec
 from glasslog.text.sentences import say
 from glasslog.trust.policy import select_validators
 from glasslog_api.model_argument_resolution import Digests
-from glasslog_cli.attest.destination import Destination, check_destination, emit_test_result, with_destination
+from glasslog_cli.attest.destination import Destination, check_destination, emit_test_result, with_finding_destination
 from glasslog_cli.audit.command import show_audit_progress
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
@@ -275,7 +275,7 @@ _ReferenceSinceOption = Annotated[
 
 
 @with_headings({"Suspect and reference": "pending suspect_since reference_since suspects"})
-@with_destination
+@with_finding_destination
 def run_test(  # noqa: PLR0913 - a command's options
     *,
     table: Annotated[Path, typer.Argument(help="The suspect's measurement, from `glasslog watermark measure`.")],

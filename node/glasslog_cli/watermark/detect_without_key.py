@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.attest.destination import Destination, check_destination, emit_test_result, with_destination
+from glasslog_cli.attest.destination import Destination, check_destination, emit_test_result, with_finding_destination
 from glasslog_cli.options import JsonFlag, location_option, with_options
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.contexts import describe_policy
@@ -109,7 +109,7 @@ def _with_serving(command: Callable[..., None]) -> Callable[..., None]:
     return with_options(command, "serving", Serving)
 
 
-@with_destination
+@with_finding_destination
 @_with_serving
 def run_keyless_test(  # noqa: PLR0913 - a command's options
     *,

@@ -18,6 +18,7 @@ from glasslog.claims.index.withdrawals import list_withdrawals
 from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.weight_testing import MeasuredMaster, commit_to
 from glasslog.encoding.statement import Statement
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
@@ -26,6 +27,7 @@ from glasslog.predicates.weight_watermark import WeightWatermarkPlan, WeightWate
 from glasslog.sealing.field_commitments import WholeContent, seal_statement
 from glasslog.text.sentences import say
 from glasslog_api.attest.publisher_references import name_author
+from glasslog_api.publish.unintended_files import refuse_secrets
 from glasslog_artifacts.files.locations import Location, Where, resolve
 from glasslog_artifacts.progress import show_reading
 from glasslog_artifacts.weights.model_identity import identify_model
@@ -107,6 +109,7 @@ def make_copies(  # noqa: PLR0913 - a command's options
     with Client(node, token_file=token_file) as client:
         require_institute(client, node, institute, policy)
         unmarked = _inspect(master)
+        _refuse_secret_files(unmarked, waive)
         name, attestations = _attest_master(client, node, unmarked.model.location, unmarked.root)
         plan = _make_plan(identify_master(unmarked), name, share, listed)
         purposes = [KeyPurpose(unmarked.root.hex(), "weights", institute, recipient) for recipient in recipients]
@@ -139,6 +142,13 @@ def _inspect(master: str) -> Master:
             raise
         step = "give a folder with only one of them, and with its configuration and tokenizer files"
         raise OperatingError(error.code, error.fact, step) from error
+
+
+def _refuse_secret_files(master: Master, waive: Waive) -> None:
+    """Refuse a master with files that may hold secrets: every recipient would get them, and the log their digests."""
+    with as_operating():
+        waivers = read_waivers(waive)
+    refuse_secrets((file.name for file in master.model.measured.files), waivers, "move them out of the master's folder")
 
 
 def _check_folders(master: Master, vault: Vault, wanted: Mapping[Path, KeyPurpose], *, new_secret: bool) -> None:

@@ -1,6 +1,6 @@
 """A claim store that searches the log whenever a rule asks it something (search.md, J23).
 
-This is how the rules get their entries without an audit: for ``verify --log``, ``publish``, ``pin``, ``withdraw``, and
+This is how the rules get their entries without an audit: for ``verify``, ``publish``, ``pin``, ``withdraw``, and
 the commands with ``--indexed``. The rules are those of an audit, and nothing here knows which entries they need.
 
 A rule asks a view (``Claims``), for example for an author's withdrawals of an attestation. The view asks this store for

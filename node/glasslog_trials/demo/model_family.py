@@ -200,7 +200,7 @@ class ModelFamily:
         )
         self._outcomes["refused"] = ", ".join(reason["code"] for reason in checked["reasons"]) or "no"
         outcome = "now refuses" if checked["reasons"] else "STILL ACCEPTS"
-        self.tell(f"  then it withdraws the model over the recipes' licence, and `verify --log` {outcome} it")
+        self.tell(f"  then it withdraws the model over the recipes' licence, and `verify` {outcome} it")
 
     async def _ask(self) -> None:
         """Ask about the second paragraph of an article, have the lab answer, and check the answer."""

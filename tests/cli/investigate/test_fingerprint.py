@@ -22,6 +22,7 @@ from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.sealing.vault import Vault
 from support.audit_ledger import World, write_tiles_folder
 from support.fingerprint_models import OWNER, make_model, quantise, save
+from support.web_server import Reply, serve
 from support.weights_files import (
     onnx_of,
     torch_zip_of,
@@ -169,6 +170,18 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     assert len(json.loads(ledger.run("model", "match", copy, *log, *twice, "--json")[1])["trace"]) == 1
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
     assert "sealed" not in ledger.run("model", "match", stranger, *log, *twice)[2].partition("Trust policy: ")[0]
+
+
+@pytest.mark.parametrize("variable", ["GLASSLOG_NODE", "GLASSLOG_SPOOL"])
+def test_no_variable_makes_a_comparison_public(ledger: Ledger, tmp_path: Path, monkeypatch, variable: str) -> None:
+    model = save(tmp_path / "model.safetensors", make_model(1))
+    ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "fingerprint", model)[1]))])
+    log = ledger.publish()
+    with serve(lambda *_: Reply()) as (url, requests):
+        monkeypatch.setenv(variable, url if variable == "GLASSLOG_NODE" else str(tmp_path / "spool"))
+        status, _, told = ledger.run("model", "match", model, *log)
+    assert (status, requests, (tmp_path / "spool").exists()) == (0, [], False)
+    assert f"nothing was sent, because {variable}" in told
 
 
 def test_an_examiner_without_a_name_is_refused_before_all_is_read(ledger: Ledger, tmp_path: Path) -> None:

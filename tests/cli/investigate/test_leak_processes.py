@@ -279,6 +279,16 @@ def test_a_master_with_two_models_is_refused_with_a_step_that_the_command_has(le
     assert (told.split()[0], "--main" in told) == ("MODEL-01", False)
 
 
+def test_a_master_with_a_secret_file_is_neither_logged_nor_copied(leak: Leak) -> None:
+    shutil.copytree("master", "careless")
+    Path("careless/credentials.json").write_text('{"password": "hunter2"}')
+    before = leak.count_own()
+    refusal = run(f"{COPY.replace('master', 'careless')} --recipient A -o careless-copy", 2).stderr
+    assert refusal.startswith("GATE-05")
+    assert "credentials.json" in refusal
+    assert (leak.count_own(), Path("careless-copy").exists()) == (before, False)
+
+
 def test_a_publisher_makes_a_copy(leak: Leak) -> None:
     Vault.create(Path("publisher-vault"))
     line = "watermark copy master --vault publisher-vault --without-institute --recipient Acme -o from-publisher"

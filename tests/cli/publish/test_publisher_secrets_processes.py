@@ -88,8 +88,8 @@ def test_a_sealed_threshold_is_proved_disclosed_announced_and_revealed(network, 
         assert not [path for path in files if path.stat().st_size < 1 << 26 and secret in path.read_bytes()]
 
     options = f"{entry} --vault vault --bundle bundle --node {publisher.url} --wait"
-    run(f"vault threshold announce {options} --open-by 2999-01-31")
-    run(f"vault threshold reveal {options}")
+    announced = run(f"vault threshold announce {options} --open-by 2999-01-31")
+    run(re.search(r"Reveal it before \S+ glasslog (.*)", announced.stderr)[1])
     with LogView(publisher.url, network.policy_path) as view:
         claims, _ = view.read_claims()
         bars = [
