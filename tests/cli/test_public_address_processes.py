@@ -1,4 +1,4 @@
-"""A reader who has only a single operator's trust policy finds the log, and the publisher's next step works for them."""
+"""A reader with only a single operator's trust policy finds the log, and so does the step after `publish`."""
 
 import shlex
 
