@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Map, Tagged
-from glasslog.encoding.lenient_cbor import decode_wellformed
 from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX
 from glasslog.rule_versions import FIRST, KNOWN, Rules
@@ -116,6 +115,8 @@ def parse_signed_statement(
     Raises:
         DecodeError: CBOR-nn if it is not canonical; COSE-02 to COSE-05 if it is not an acceptable signed statement.
     """
+    from glasslog.encoding.lenient_cbor import decode_wellformed  # lazy: a model's proof needs only the strict decoder
+
     value = codec.decode(data, size_max=size_max, tags=(TAG,), items_max=items_max)
     if not isinstance(value, Tagged) or not isinstance(value.value, list) or len(value.value) != 4:
         raise DecodeError("COSE-02", "the signed statement is not tag 18 on an array of four items")

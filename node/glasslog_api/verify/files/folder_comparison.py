@@ -1,4 +1,7 @@
-"""Compare a folder with a release, file by file."""
+"""Compare a folder with a release, file by file.
+
+The rules for absent files are imported only if a file is absent, so a complete download does not depend on them.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,6 @@ from dataclasses import replace
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEADS
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog_api.verify.files import difference_causes as causes
-from glasslog_api.verify.files.absent_files import Download, is_named
 from glasslog_api.verify.files.comparison import Comparison, Match
 from glasslog_api.verify.files.model_files import ALL_DIGESTS, Reading, digest_manifest
 from glasslog_api.verify.files.tensor_comparison import explain_tensors, has_content_root, is_same_model
@@ -37,7 +39,7 @@ class FolderComparison(Comparison):
         entries, attested = self.files.entries, self.attested
         reasons, absent = list(self._compare_listing()), sorted(attested.keys() - entries.keys())
         present = (attested.keys() & entries.keys()) - {reason.file for reason in reasons}
-        orphans = Download(self.version, attested, present).list_orphans() if absent else set[str]()
+        orphans = self._list_orphans(present) if absent else set[str]()
         reading = self._read(present - orphans, {self._algorithm, "tensors"}, self._main)
         hashed = (*reading.measured.files, *self._read(orphans, {self._algorithm}, None).measured.files)
         reasons += [self._explain_digest(file.name) for file in hashed if not self._is_attested(file, file.name)]
@@ -51,10 +53,8 @@ class FolderComparison(Comparison):
         model_files = reading.measured.model_files
         pointers = check_pointers(self.files.location, present, model_files if self.released.root else ())
         is_same = bool(absent) and is_same_model(self.released, self.proof, reading.measured)
-        download = Download(
-            self.version, attested, present, pointers.targets, self._main, model_files if is_same else ()
-        )
-        if reasons := self._check_absent(download, absent):
+        verified = model_files if is_same else ()
+        if absent and (reasons := self._check_absent(absent, present, pointers.targets, verified)):
             return Match(reasons)
         # The lineage is about the content root, so that must be the root of these files unless its own are absent.
         if not has_root and (self._main in present - orphans or has_all_weights):
@@ -105,8 +105,15 @@ class FolderComparison(Comparison):
             fact = f"the empty folder {quote(name)} was added, and a loader may mistake it for a file"
             yield Reason("file-added", fact, "remove the folder, and verify again", name)
 
+    def _list_orphans(self, present: Collection[str]) -> set[str]:
+        from glasslog_api.verify.files.absent_files import Download
+
+        return Download(self.version, self.attested, present).list_orphans()
+
     def _list_missing(self, absent: Sequence[str], present: Collection[str]) -> list[str]:
         """Return the absent files to mention beside other differences."""
+        from glasslog_api.verify.files.absent_files import Download, is_named
+
         needed = Download(self.version, self.attested, {*present, *self.files.entries}).list_needed()
         unnamed = (name for name in absent if not is_named(name, self.scope.allowed_missing))
         return [name for name in unnamed if name in needed or not self.scope.is_partial]
@@ -132,9 +139,14 @@ class FolderComparison(Comparison):
                 return [reason for reason in found if is_read or reason.code == "other-model"]
         return []
 
-    def _check_absent(self, download: Download, absent: Sequence[str]) -> list[Reason]:
+    def _check_absent(
+        self, absent: Sequence[str], present: Collection[str], targets: Collection[str], verified: Collection[str]
+    ) -> list[Reason]:
         """Return the reasons for absent files, given that all the others match."""
-        needed = download.list_needed() if absent else {}
+        from glasslog_api.verify.files.absent_files import Download, is_named
+
+        download = Download(self.version, self.attested, present, targets, self._main, verified)
+        needed = download.list_needed()
         has_weights = any(map(self._is_weights_file, download.present)) or not any(map(self._is_weights_file, absent))
         if has_weights and download.present:
             needed = {name: why for name, why in needed.items() if not is_named(name, self.scope.allowed_missing)}
