@@ -260,7 +260,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
                 cache=cache,
                 on_progress=on_progress,
                 on_note=notes,
-                scratch=stack.enter_context(temporary_folder(options and options.tmp)) if is_preview else None,
+                scratch=stack.enter_context(temporary_folder((options or ReadOptions()).tmp)) if is_preview else None,
             )
         return _finish(indexed, declared, description, secret, submitter, notes, is_preview=is_preview)
 
