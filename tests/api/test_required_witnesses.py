@@ -181,7 +181,7 @@ def test_a_single_bundle_is_verified_only_in_the_witnessed_part_of_a_log(log):
 READERS = {
     "audit": "--log LOG",
     "attest export": "spdx INDEX --log LOG",
-    "attest withdrawal": "--target INDEX --reason error --since 2027-01-01 --log LOG",
+    "attest withdrawal": "--target INDEX --reason error --since 2027-01-01 --log LOG -o withdrawal.json",
     "log compare": "LOG BUNDLE",
     "log list": "--log LOG",
     "log mirror check": "--log LOG",

@@ -69,7 +69,8 @@ def test_the_template_as_it_is_is_taken_or_its_first_line_says_what_else_is_need
 ) -> None:
     (tmp_path / "facts.toml").write_text(format_template(predicate))
     try:
-        said = attest(predicate, "--facts", tmp_path / "facts.toml", "--subject", SUBJECT)
+        attest(predicate, "--facts", tmp_path / "facts.toml", "--subject", SUBJECT, "-o", tmp_path / "out.json")
+        said = (tmp_path / "out.json").read_text()
     except AssertionError:
         said = attest(predicate, "--facts", tmp_path / "facts.toml", "--subject", SUBJECT, ok=False)
         assert re.match(r"(PRED|STMT|ATTEST)-\d\d ", said), "a rule that ties members together"

@@ -100,13 +100,16 @@ CITED_RUN = {HEAD: HEAD_ROOT.hex(), STATEMENT: statement_id(run_statement()).hex
 def run(predicate: type[Predicate], *words: object) -> Result:
     app = typer.Typer()
     app.command()(make_command(predicate))
+    if predicate is Withdrawal:  # without a destination it would go to a node
+        words = (*words, "-o", "withdrawal.json")
     return invoke(*words, app=app, catch_exceptions=False)
 
 
 def attest(predicate: type[Predicate], *words: object) -> dict[str, Any]:
     done = run(predicate, *words)
     assert done.exit_code == 0, done.output
-    found: dict[str, Any] = json.loads(done.stdout)["predicate"]
+    text = Path("withdrawal.json").read_text() if predicate is Withdrawal else done.stdout
+    found: dict[str, Any] = json.loads(text)["predicate"]
     return found
 
 
