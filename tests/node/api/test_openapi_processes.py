@@ -81,7 +81,7 @@ class Api:
 
     def call(self, label: str, listener: str = "private", values: Any = None, **options: Any) -> httpx.Response:
         method, path = label.format_map(values or {}).split()
-        client = self.admin if path.startswith(("/v1/epoch/", "/v1/publishers")) else self.client
+        client = self.admin if path.startswith(("/v1/epoch", "/v1/publishers")) else self.client
         response = client.request(method, self.urls[listener] + path, **options)
         components = self.description["components"]
         described = list_operations(self.description)[label]["responses"][str(response.status_code)]
