@@ -55,6 +55,12 @@ def refusal(call, *arguments, **options):
     return raised.value.next_step
 
 
+def list_reasons(pins):
+    with pytest.raises(glasslog.VerificationError) as refused:
+        glasslog.verify("tuned", publisher=LAB, log=node_of(pins.network), policy=pins.network.policy_path)
+    return [reason.code for reason in refused.value.reasons]
+
+
 def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(pins):
     used = pins.push()
     pins.pin()
@@ -73,8 +79,7 @@ def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(p
     publish(pins, base=address)
     pins.withdraw()
     wait_until_idle(pins.network)
-    verified = glasslog.verify("tuned", publisher=LAB, log=node, policy=pins.network.policy_path)
-    assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
+    assert list_reasons(pins) == ["source-withdrawn"]
 
 
 def test_the_advice_to_veto_a_base_that_nobody_pinned_reaches_the_fine_tune(pins):
@@ -85,8 +90,7 @@ def test_the_advice_to_veto_a_base_that_nobody_pinned_reaches_the_fine_tune(pins
     pins.run(*advice.split())
     pins.run(*veto)
     wait_until_idle(pins.network)
-    verified = glasslog.verify("tuned", publisher=LAB, log=node_of(pins.network), policy=pins.network.policy_path)
-    assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
+    assert list_reasons(pins) == ["source-withdrawn"]
 
 
 def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path, monkeypatch):
@@ -136,8 +140,7 @@ def test_the_pinned_commit_is_cited_if_the_newest_has_the_same_weights(pins):
 
     pins.withdraw()
     assert pins.pin(f"model@{newest}", again=True).outcome == "pinned"
-    verified = glasslog.verify("tuned", publisher=LAB, log=node, policy=pins.network.policy_path)
-    assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
+    assert list_reasons(pins) == ["source-withdrawn"]
     with pins.logging_nothing():
         publish(pins, base=pins.url())
     # Now the choice between the two commits decides whether the veto applies.

@@ -28,7 +28,7 @@ TYPES_ABOUT = (
 )
 # Words in capitals are files. JUNK is a file that the command must not get as far as parsing.
 NO_VERDICT = [
-    *(f"attest {kind} --about INDEX --log LOG" for kind in TYPES_ABOUT.split()),
+    *(f"attest {kind} --about INDEX --log LOG --dry-run" for kind in TYPES_ABOUT.split()),
     "attest dataset DATA --source synthetic --overlap --case FOLDER",
     "attest export spdx BUNDLE",
     "attest export spdx INDEX --log LOG",

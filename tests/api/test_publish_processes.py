@@ -287,7 +287,8 @@ def test_replay_counts_only_from_another_member(network: Network) -> None:
     assert glasslog.verify(folder, publisher=LAB, **demand).release.runs == ("replayed, step 3",)
     submit(network, replay("diverged"), lab=1)
     assert glasslog.verify(folder, publisher=LAB, **demand).release.runs, "only a divergence that counts defeats it"
-    assert refusal(folder, match="to explain the difference", trust=[OTHER], **demand) == [("no-replay", None)]
+    reasons = refusal(folder, match="to explain the difference", trust=[OTHER], **demand)
+    assert reasons == [("replay-diverged", None), ("no-replay", None)]
 
 
 @pytest.mark.parametrize("target", ["release", "model", "weights"])

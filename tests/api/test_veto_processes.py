@@ -237,9 +237,10 @@ def test_the_veto_of_a_base_stops_a_release_whose_own_veto_was_lifted(pins):
         glasslog.verify("tuned", allowlist="team.toml")
     assert {reason.code for reason in refused.value.reasons} == {"source-withdrawn"}
 
-    # A publisher whose rule shares no author with the rule for pins has no say in that rule.
+    # The veto counts in the whole file, also where no rule has both authors.
     Path("team.toml").write_text(to_toml([{"pinned_by": [LAB]}, {"publishers": [OTHER], "name": ["other"]}], **top))
-    glasslog.verify("tuned", allowlist="team.toml")
+    with pytest.raises(glasslog.VerificationError, match="which is in this model's lineage"):
+        glasslog.verify("tuned", allowlist="team.toml")
 
 
 @pytest.mark.extended

@@ -65,7 +65,7 @@ def test_the_files_of_a_node_are_kept_even_behind_a_link(tmp_path):
         (link := tmp_path / f"link-{number}").symlink_to(path)
         assert_kept(link)
     assert "FILE-10" in log.run("log", "prove", "2", "-o", log.folder / "keys/log.key", status=2)
-    assert str(log.folder / "keys") in log.run("log", "mirror", "export", log.folder)
+    assert "MIRROR-08" in log.run("log", "mirror", "export", log.folder, status=2)
 
 
 def test_secrets_are_kept_under_any_name(tmp_path):

@@ -309,23 +309,24 @@ def test_attack_a_sponsors_mark_refuses_the_releases_of_a_thief_of_the_root_key(
     stolen_at = machine.run("publisher", "keys", "--rotate", "--json").json["key_set_index"]
     evil = publish("by-thief")
     machine.run("publisher", "suspend", "root-stolen", *node)
-    assert '"suspended"' in verify("by-thief", 0)
+    assert '"suspended"' in verify("by-thief", 1)
 
     mark = ("publisher", "suspend", "root-stolen", *node, "--compromised-from")
     refused = [{"index": evil, "type": "release", "title": "by-thief@1"}]
     for dry_run in (("--dry-run",), ()):
         assert "RELAY-10" in machine.run(*mark, 10**9, *dry_run, status=2).stderr
-        verify("by-thief", 0)
+        assert "name-compromised" not in verify("by-thief", 1)
         assert machine.run(*mark, stolen_at, *dry_run, "--json").json["refused"] == refused
     assert "by-thief@1" in machine.run(*mark, evil + 1).stdout  # a later index does not narrow the mark
     assert "name-compromised" in verify("by-thief", 1)
-    assert '"suspended"' in verify("before-theft", 0)
+    assert "name-compromised" not in verify("before-theft", 1)
 
     machine.run("publisher", "resume", "root-stolen", *node)
     publish("after-theft")
     machine.run("publisher", "quota", "root-stolen", 50, *node)
     assert "name-compromised" in verify("by-thief", 1)
     assert "suspended" not in verify("after-theft", 0)
+    verify("before-theft", 0)
 
 
 def test_a_publisher_moves_after_its_sponsor_is_gone_and_withdraws_a_model(own_network, tmp_path):

@@ -34,6 +34,7 @@ def run_timer(folder, site, **variables):
     return run_cli(*shlex.split(command), env=variables)
 
 
+@pytest.mark.usefixtures("real_age_limits")
 def test_after_the_guides_move_only_the_new_folder_signs(log, monkeypatch):
     old, new, old_site, new_site = (log.top / name for name in ("acme-log", "new-log", "old-site", "new-site"))
     model = save_model(log.top / "model", "model")

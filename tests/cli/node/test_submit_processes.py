@@ -5,6 +5,7 @@ import json
 import re
 import shutil
 import subprocess
+import uuid
 from contextlib import contextmanager
 from hashlib import sha256
 from http.server import BaseHTTPRequestHandler
@@ -53,7 +54,7 @@ class Node:
         return outcome
 
     def assert_logged_once(self, lines):
-        self.send("-", "--wait", stdin=make_lines("last", 1)[0])
+        self.send("-", "--wait", stdin=make_lines(f"last-{uuid.uuid4()}", 1)[0])
         with Store.open(self.config.data, readonly=True) as store:
             log = b"".join(store.leaves(0, store.size))
         assert [log.count(encode_statement(from_json(line))) for line in lines] == [1] * len(lines)
