@@ -278,7 +278,8 @@ def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alo
     home = tmp_path / "home"
     home.mkdir()
     (tmp_path / "glasslog.toml").write_text("not TOML")
-    value, _ = run_demo(tmp_path / "a demo", "--tamper", XDG_CONFIG_HOME=str(home), XDG_CACHE_HOME=str(home))
+    folders = dict.fromkeys(("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"), str(home))
+    value, _ = run_demo(tmp_path / "a demo", "--tamper", **folders)
     assert value.keys() == RELEASED_FIELDS | {"lies", "language_models"}
     assert [lie["name"] for lie in value["lies"] if lie["caught"]] == LIES
     assert {validator["size"] for validator in value["validators"]} == {value["checkpoint"]}

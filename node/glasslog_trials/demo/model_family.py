@@ -316,7 +316,7 @@ class ModelFamily:
         """Keep the publisher's context, and caches, apart from the user's own."""
         home = str(self.folder.absolute() / "home")
         context = PUBLISHER.label if author is PUBLISHER else NO_CONTEXT
-        return {"XDG_CONFIG_HOME": home, "XDG_CACHE_HOME": home, CONTEXT_VARIABLE: context}
+        return {"XDG_CONFIG_HOME": home, "XDG_CACHE_HOME": home, "XDG_STATE_HOME": home, CONTEXT_VARIABLE: context}
 
     def _find(self, model: DemoModel, kind: str) -> Json:
         """Return the first attestation of a kind that was published with a model."""
