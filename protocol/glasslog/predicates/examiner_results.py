@@ -70,6 +70,10 @@ class Finding(Predicate):
     limitations: Text = member("Limitations of the outcome.")
 
 
+FILES_RULE = "B24"
+"""The ``TestedRule`` that a suspect was measured with its own tokenizer and configuration (watermark.md)."""
+
+
 @record
 class TestedRule:
     """The result of one rule of the test procedure. Each rule prevents a specific kind of false accusation."""

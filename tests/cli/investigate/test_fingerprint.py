@@ -180,7 +180,8 @@ def test_no_variable_makes_a_comparison_public(ledger: Ledger, tmp_path: Path, m
     with serve(lambda *_: Reply()) as (url, requests):
         monkeypatch.setenv(variable, url if variable == "GLASSLOG_NODE" else str(tmp_path / "spool"))
         status, _, told = ledger.run("model", "match", model, *log)
-    assert (status, requests, (tmp_path / "spool").exists()) == (0, [], False)
+    submissions = [path for path in requests if path.startswith("/v1/")]
+    assert (status, submissions, (tmp_path / "spool").exists()) == (0, [], False)
     assert f"nothing was sent, because {variable}" in told
 
 

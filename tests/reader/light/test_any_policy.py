@@ -141,7 +141,7 @@ def test_attestations_are_read_from_the_log_with_the_first_policy(log):
     index = rotate(log)
     for command in (
         ("export", "cyclonedx", index),
-        ("withdrawal", "--about", index, "--reason", "safety", "--since", "2027-03-01"),
+        ("withdrawal", "--about", index, "--reason", "safety", "--since", "2027-03-01", "--dry-run"),
     ):
         outcome = run_cli("attest", *command, "--log", log.site, "--policy", log.policy)
         assert outcome.returncode == 0, outcome

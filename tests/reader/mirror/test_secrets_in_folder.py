@@ -9,6 +9,7 @@ from support.command_line import run_cli
 
 @pytest.mark.parametrize("secret", ["key", "vault"])
 def test_a_folder_with_a_secret_is_refused_at_any_depth_and_on_every_run(tmp_path, secret):
+    (tmp_path / "source").mkdir()
     write_tiles_folder(make_world(), tmp_path / "source")
     mirror = tmp_path / "mirror"
     command = "log", "mirror", "sync", mirror, "--log", tmp_path / "source"

@@ -16,10 +16,10 @@ from glasslog.claims.index.weights_attribution import is_searchable, list_produc
 from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, list_sources, list_teachers
 from glasslog.detection.finding_text import name_resource
 from glasslog.detection.grading import grade_logged
-from glasslog.detection.watermark.suspect_files import FILES_RULE
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import (
+    FILES_RULE,
     FINGERPRINT_TEST,
     WATERMARK_TEST,
     WEIGHT_WATERMARK_TEST,

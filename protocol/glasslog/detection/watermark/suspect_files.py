@@ -8,16 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
 
-from glasslog.predicates.examiner_results import TestedRule
+from glasslog.detection.watermark.key_commitment_proof import CaseEntry
+from glasslog.predicates.examiner_results import FILES_RULE, TestedRule
 from glasslog.predicates.model import Model
 from glasslog.text.sentences import say
 
-if TYPE_CHECKING:  # every verdict needs ``FILES_RULE``, but no case file
-    from glasslog.detection.watermark.key_commitment_proof import CaseEntry
-
-FILES_RULE = "B24"
 SUSPECT_FILES, REFERENCE_FILES = "suspect_files", "reference_files"  # fields of a score table's header
 
 _TOKENIZER = "tokenizer.json"

@@ -68,8 +68,7 @@ def list_doubts(report: Report, recency: Recency, *, lacks_documentation: bool) 
 
     signed_ms, age = recency.find_signed_ms(report), recency.find_excess_age(report)
     if signed_ms is not None and age is not None:
-        name = "answer.why.ahead" if age < 0 else "answer.why.stale"
-        doubts.append(say(name, time=format_timestamp(signed_ms)))
+        doubts.append(say("answer.why.ahead" if age < 0 else "answer.why.stale", time=format_timestamp(signed_ms)))
 
     if recency.has_unwitnessed_refusal:
         doubts.append(say("answer.why.unwitnessed"))
