@@ -190,6 +190,7 @@ def test_only_the_view_opens_a_log_for_its_entries_and_applies_its_witnesses() -
         "glasslog_cli/log/mirror.py",
         "glasslog_cli/node/log_copies.py",
         "glasslog_reader/mirror/explorer_site/check.py",
+        "glasslog_api/verify/search/log_copies.py",  # only their sizes, which the verdict then holds them to
         # These read checkpoints and proofs, which they verify.
         "glasslog_api/policy_update.py",
         "glasslog_cli/log/witness.py",

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from hashlib import sha256
 
 from glasslog.audit.fork_proof import Culprit
@@ -66,6 +66,7 @@ from glasslog.report.summary import count_others, describe_standing, list_stated
 from glasslog.text.sentences import say
 from glasslog.trust.policy import Bft, Policy, select_validators
 
+_SECONDS_MAX = 253_402_300_800  # the year 10000
 PARTS_MAX = 200
 LINKS_MAX = 400
 MISSING_MAX = 100
@@ -272,11 +273,8 @@ class ReportInputs:
     @property
     def now(self) -> int:
         """The report's own time in seconds since 1970, at which every age is measured, also in a replay."""
-        try:
-            finished = datetime.fromisoformat(self.finished)
-        except ValueError:  # a manifest can have any text, and then nothing counts as recent
-            finished = datetime.max.replace(tzinfo=UTC)
-        return int(finished.replace(tzinfo=finished.tzinfo or UTC).timestamp())
+        # Timestamps sort as their times do, so this inverts their format, whatever text a manifest has.
+        return bisect_left(range(_SECONDS_MAX), self.finished, key=lambda seconds: format_timestamp(1000 * seconds))
 
     @property
     def recency(self) -> Recency:

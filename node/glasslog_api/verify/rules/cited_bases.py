@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.file_listing import find_binding
@@ -20,6 +19,7 @@ from glasslog_api.arguments import translate_errors
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.files.model_files import ModelFiles, list_attested
 from glasslog_api.verify.request import Request
+from glasslog_api.verify.rules.references import CitedFiles
 from glasslog_api.verify.search.evidence import Attested
 from glasslog_artifacts.files.file_roles import is_document
 from glasslog_artifacts.files.locations import Location, find_snapshot_pin, resolve
@@ -38,21 +38,6 @@ class CitedBase:
     root: bytes
     commit: str | None
     files: Mapping[str, File] | None
-
-
-@dataclass(frozen=True, slots=True)
-class CitedFiles:
-    """What was found for a reference to a cited base.
-
-    Attributes:
-        path: The files that were compared; None if the reference names nothing that a loader could open here.
-        title: What they were verified as.
-        references: What they make a loader fetch in turn.
-    """
-
-    path: Path | str | None
-    title: str = ""
-    references: Sequence[LoaderReference] = ()
 
 
 def list_cited_bases(claims: Claims, attested: Attested) -> list[CitedBase]:

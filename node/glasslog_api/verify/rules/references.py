@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog.claims.verdict import objections
@@ -16,7 +17,6 @@ from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.rules.cited_bases import CitedFiles
     from glasslog_api.verify.start.accepted_model import VerifiedFiles
 
 
@@ -25,6 +25,21 @@ class Failure(NamedTuple):
 
     error: VerificationError
     is_disallowed: bool
+
+
+@dataclass(frozen=True, slots=True)
+class CitedFiles:
+    """What was found for a reference to a cited base.
+
+    Attributes:
+        path: The files that were compared; None if the reference names nothing that a loader could open here.
+        title: What they were verified as.
+        references: What they make a loader fetch in turn.
+    """
+
+    path: Path | str | None
+    title: str = ""
+    references: Sequence[LoaderReference] = ()
 
 
 type Outcomes = dict[tuple[str, bool], VerifiedFiles | Failure]

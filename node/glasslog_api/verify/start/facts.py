@@ -147,7 +147,7 @@ def _describe_pinned_bases(claims: Claims, references: list[Resource]) -> tuple[
         return ()
     from glasslog_api.verify.start.pin_facts import describe_pinned_bases
 
-    return describe_pinned_bases(claims, references)
+    return describe_pinned_bases(claims, [(describe_reference(each), each) for each in references])
 
 
 def _find_base(claims: Claims, by: Claim[Predicate], base: Resource) -> LoggedBase | None:

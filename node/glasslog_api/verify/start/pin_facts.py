@@ -13,7 +13,6 @@ from glasslog.predicates.pin import Pin
 from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog_api.verify.result import Observation, PinFacts, PinnedBaseFacts
 from glasslog_api.verify.search.evidence import Evidence
-from glasslog_api.verify.start.facts import describe_reference
 
 
 def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:
@@ -36,11 +35,11 @@ def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:
     )
 
 
-def describe_pinned_bases(claims: Claims, references: list[Resource]) -> tuple[PinnedBaseFacts, ...]:
-    """Return what is known of those references that are commits on the Hub."""
+def describe_pinned_bases(claims: Claims, references: list[tuple[str, Resource]]) -> tuple[PinnedBaseFacts, ...]:
+    """Return what is known of those named references that are commits on the Hub."""
     found: dict[str, PinnedBaseFacts] = {}
-    for reference in references:
-        name, cited = describe_reference(reference), read_pin(reference)
+    for name, reference in references:
+        cited = read_pin(reference)
         if cited is not None and (name not in found or found[name].license is None):
             standing = (pin for pin in list_pins_of_commit(claims, cited.commit) if is_standing(claims, pin))
             pins = {pin.author: _observe(claims, pin) for pin in standing}
