@@ -59,7 +59,8 @@ def test_minimal_file_gets_documented_defaults() -> None:
 
 def test_generated_configuration_has_only_defaults_besides_names_addresses_and_role(tmp_path: Path) -> None:
     """An operator who writes the minimal file must get the same node as one who runs `init`."""
-    assert run_cli("init", "acme.example", "--folder", tmp_path / "log").returncode == 0
+    own_contexts = {"XDG_CONFIG_HOME": str(tmp_path / "home")}
+    assert run_cli("init", "acme.example", "--folder", tmp_path / "log", env=own_contexts).returncode == 0
     path = tmp_path / "log" / "config.toml"
     generated = tomllib.loads(path.read_text())
     own = {
