@@ -118,7 +118,7 @@ def test_an_ancestor_whose_card_cannot_be_quoted_stays_unknown_and_a_temporary_e
     with pins.logging_nothing():
         assert pins.pin().problem.code == "LOCATION-04"
     pins.hub.statuses.clear()
-    pins.pin(waive=re.findall(r"(?<=--waive )\S+", pins.pin().problem.next_step))
+    pins.pin(waive=re.findall("[0-9a-f]{12}", pins.pin().problem.next_step))
     assert judge(pins, "model") == ["unknown-license"] * len(names)
 
 
