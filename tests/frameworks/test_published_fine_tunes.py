@@ -129,7 +129,7 @@ def test_fine_tune_is_published_and_verified(
         assert transformers.AutoModelForCausalLM.from_pretrained(model.path).config.model_type == base
 
     capsys.readouterr()
-    assert run(["model", "assess", str(download), "--json"]) == 3
+    assert run(["model", "assess", str(download), "--json"]) == 0
     assessed = json.loads(capsys.readouterr().out)
     results = {rule["rule"]: rule["result"] for rule in assessed["rules"]}
     assert (results["parent-mismatch"], results["output-mismatch"], results["step-gap"]) == ("pass",) * 3
