@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from array import array
 from pathlib import Path
 
@@ -11,7 +10,7 @@ import pytest
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_trials.testnet import Testnet as Network
 from support.audit_ledger import LAB
-from support.command_line import COMMAND, run_cli
+from support.command_line import run_cli
 from support.long_log import bury, read_statements, serve_folder
 from support.weights_files import Given, make_safetensors
 
@@ -50,5 +49,6 @@ def test_verify_finds_an_early_release_in_a_long_log(
     policy = bury(statements, tmp_path / "log", entries)
     with serve_folder(tmp_path / "log/site") as served:
         verify = ["verify", str(model), "--publisher", LAB, "--policy", str(policy), "--require", "evaluation"]
-        subprocess.run([*COMMAND, *verify, "--log", served.url], check=True)
+        verified = run_cli(*verify, "--log", served.url)
+    assert verified.returncode == 0, verified
     assert served.sent < 5_000_000, f"{served.sent:,} bytes in {len(served.paths)} requests"
