@@ -173,6 +173,7 @@ import json, sys
 sys.path.insert(0, sys.argv[1])
 from glasslog_node.network import libp2p_imports
 libp2p_imports.install()
+sys.modules["Crypto"] = None  # py-multihash uses it only if it is there
 before = set(sys.modules)
 from glasslog_node.network import gossip, libp2p_host, noise
 import libp2p.utils.connection_shutdown  # imported lazily, when a service fails

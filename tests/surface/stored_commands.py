@@ -100,7 +100,7 @@ _ON_DETECTION = f"""
 """
 _ON_PUBLISHING = f"""
     0 verify tuned {MEMBER} {OFFLINE}
-    0 verify tuned {MEMBER} {LOG} --require run --name tuned@1 --license Apache-2.0
+    0 verify tuned {MEMBER} {LOG} --require run --name tuned@1 --license Apache-2.0 --license MIT
     0 verify tuned {MEMBER} {OFFLINE} --weights-only
     1 verify tuned {MEMBER} {OFFLINE} --require evaluation --require replay --name other --license MIT
     1 verify tuned --publisher lab-2.example {OFFLINE}

@@ -71,7 +71,7 @@ def check_verdict(folder: Path, command: str, released: Mapping[str, Any]) -> No
         # What the release only warned of now refuses the model, until the reader accepts it.
         assert describe_verdict(folder, command)["exit code"] == 1, command
         command += "".join(f" --accept {released[f'{objection}.indices[0]']}" for objection in raised)
-    elif command.startswith("verify ") and raised:
+    elif command.startswith("verify ") and raised and "--allowlist" not in command:  # a file always refused them
         expected["length of reasons"] += len(raised)
     today = describe_verdict(folder, command)
     assert {path: today.get(path, "absent") for path in expected} == expected, command

@@ -113,8 +113,9 @@ class Life:
     def flag(self):
         """Let the dishonest validator accuse a model of having been distilled from another lab's earlier one."""
         *earlier, accused = self.releases
-        others = [each for each in earlier if each.author != accused.author and each not in accused.lineage]
-        if not others:
+        others = [each for each in earlier if each.author != accused.author]
+        # A declared base, or an earlier link in the other direction, may explain a link, which then flags nobody.
+        if not others or accused.base is not None or any(each.flagged_by for each in earlier):
             return
         linked = Reference(MODEL, accused.download.listed.root), Reference(MODEL, others[0].download.listed.root)
         self.writer.attest(self.dishonest, Finding(*linked, "linked", "evidence", "evidence"))

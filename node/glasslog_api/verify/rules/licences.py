@@ -70,7 +70,10 @@ def _check_ancestor(ancestor: Ancestor, allowed: Sequence[str], rule: Rule) -> I
     refused = next((each for each in ancestor.declarations if not is_allowed(each.licence, allowed)), None)
     if refused is not None:
         fact = f"{what} has the licence {quote(refused.licence)} according to {refused.by}, not {' or '.join(allowed)}"
-        yield Reason(code, fact, f"do not load it; or {_advise(ancestor, rule)}")
+        if rule.number is None:
+            yield Reason(code, fact, "do not load it; or if that licence suits you, name it with --license too")
+        else:
+            yield Reason(code, fact, f"do not load it; or {_advise(ancestor, rule)}")
     elif not any(each.vouches for each in ancestor.declarations):
         if is_on_hub(ancestor.names[0]):
             cure = "have an author whom you accept pin that ancestor"
