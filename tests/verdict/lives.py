@@ -111,13 +111,14 @@ class Life:
         self.writer.attest(APPROVER, Withdrawal(Reference(MODEL, id=pin.id), "safety"))
 
     def flag(self):
-        """Let the dishonest validator accuse a model of having been distilled from another lab's earlier one."""
-        *earlier, accused = self.releases
-        others = [each for each in earlier if each.author != accused.author]
-        # A declared base, or an earlier link in the other direction, may explain a link, which then flags nobody.
-        if not others or accused.base is not None or any(each.flagged_by for each in earlier):
+        """Let the dishonest validator accuse a new model of having been distilled from another lab's earlier one."""
+        if any(each.flagged_by for each in self.releases):
             return
-        linked = Reference(MODEL, accused.download.listed.root), Reference(MODEL, others[0].download.listed.root)
+        first = self.releases[0]
+        # It declares no base, which might explain the link, so that the link would flag nobody.
+        self.publish(author=next(name for name in PUBLISHERS if name != first.author))
+        accused = self.releases[-1]
+        linked = Reference(MODEL, accused.download.listed.root), Reference(MODEL, first.download.listed.root)
         self.writer.attest(self.dishonest, Finding(*linked, "linked", "evidence", "evidence"))
         accused.flagged_by = self.dishonest
 
