@@ -479,7 +479,7 @@ class Client:
                 for path in find_submission(self.spool.folder, item.key)[:1]:
                     _advise_on_queued(error, path)
             raise
-        receipt = Receipt(item.key, item.ids, "taken", node=self._node.name, publisher=self._publisher)
+        receipt = Receipt(item.key, item.ids, "taken", node=self._node.location, publisher=self._publisher)
         if self.spool is not None:
             self.spool.settle(item, receipt.describe())
         return receipt
@@ -492,7 +492,7 @@ class Client:
             if self.spool is not None and error.code == REJECTED:
                 set_aside(self.spool.folder, key, ids, error)
             raise
-        receipt = replace(_read_receipt(key, ids, state, self._node.name), publisher=self._publisher)
+        receipt = replace(_read_receipt(key, ids, state, self._node.location), publisher=self._publisher)
         if self.spool is not None:
             self.spool.publish(key, receipt.describe())
         return receipt

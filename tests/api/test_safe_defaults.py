@@ -319,3 +319,19 @@ def test_only_web_addresses_in_a_policy_are_asked(log):
     policy = Policy.parse(Path("policy").read_bytes())
     Path("addressed").write_bytes(replace(policy, logs=tuple((key, "site") for key, _ in policy.logs)).format())
     assert log.check("model", policy="addressed") == (2, ["no-log"])
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("verify", "", "--publisher", LAB, "--log", "../site", "--policy", "../policy"),
+        ("publish", "", "--name", "model@2", "--license", "MIT", "--no-run", "--dry-run"),
+        ("attest", "model", ""),
+    ],
+    ids=lambda command: command[0],
+)
+def test_an_empty_path_is_not_the_current_folder(log, command):
+    log.release_with_proof(LAB, "model")
+    refused = run_cli(*command, cwd=Path("model").absolute())
+    assert refused.returncode == 2, refused
+    assert "path is empty" in " ".join((refused.stdout + refused.stderr).split())

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from glob import escape
 
 from glasslog.text.plurals import count_of
+from glasslog_api.publish.unintended_files import list_secrets
 from glasslog_api.verify.files.absent_files import Download
 from glasslog_artifacts.weights.reading_versions import newest_version
 from glasslog_artifacts.weights.weight_variants import is_weights_file, list_variants
@@ -25,6 +26,8 @@ def describe_omissions(names: Collection[str], pinned: Collection[str], targets:
     """Yield a note for the weights and for the other files that are left out. ``targets`` are as in ``Pointers``."""
     # Whichever variant of the weights is pinned is the approved one, so it need not equal a loader's default.
     needed = sorted(Download(newest_version(), names, pinned, targets, verified=pinned).list_needed())
+    secrets = list_secrets(needed)
+    needed = [name for name in needed if name not in secrets]  # Leaving those out is what `pin` advises.
     if lacks_weights(names, pinned):
         files = ", ".join(quote(name) for name in sorted(filter(is_weights_file, set(names) - set(pinned)))[:_LISTED])
         yield f"--include leaves out all of the model's weights. Add a pattern for those that you load, among {files}."

@@ -144,6 +144,8 @@ def as_location(
     """Resolve a location as ``resolve`` does, without checking that a local path exists."""
     if isinstance(where, Location):
         return where
+    if where == "":  # pathlib would take it for the current folder
+        refuse("FILE-01", f"the {kind}'s path is empty, as after an unset shell variable", "give its path or URL")
     if not isinstance(where, str) or (url := _URL.match(where)) is None:
         return _resolve_path(Path(where))
     scheme, text = url["scheme"].lower(), mask_credentials(where)

@@ -190,7 +190,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
     if (found := find_secret(folder, skipped=_WITHOUT_SECRETS)) is not None:
         path, kind = found
         fact = f"{path} is {kind}, which serving {folder} would publish"
-        refuse("MIRROR-08", fact, "move that file out of the folder, or choose an empty folder")
+        refuse("MIRROR-08", fact, "give the mirror a folder of its own")
     with (
         record_export(source, folder),
         with_fresh_checkpoint(source),

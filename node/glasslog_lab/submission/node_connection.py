@@ -56,6 +56,11 @@ class NodeConnection(SubmissionClient):
             raise OperatingError("CLIENT-03", fact, "give http://HOST:PORT") from error
         self._http = _open_sender(address.url, transport)
 
+    @property
+    def location(self) -> str:
+        """What a later command gives as ``--node``. Nothing listens at an on-demand node's address by then."""
+        return str(self._address.on_demand or self.name)
+
     def close(self) -> None:
         """Close the HTTP connections, and let an on-demand node stop."""
         self._http.close()

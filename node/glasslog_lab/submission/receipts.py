@@ -32,7 +32,7 @@ class Receipt:
             ``taken`` is only its sponsor's claim, and ``published`` is verified in the log.
         runs: The entries' positions in the log, once published.
         checkpoint: The size of the checkpoint that published the submission.
-        node: The address of the node that accepted the submission.
+        node: The address of the node that accepted the submission, or the configuration file of an on-demand node.
         spool: The spool folder, if no node has accepted the submission yet.
         publisher: The name under which a publisher signed the submission; None for a member.
     """

@@ -1,4 +1,4 @@
-"""A reader with only a single operator's trust policy finds the log, and so does the step after `publish`."""
+"""With a single operator, whose node does not keep running, readers find the log and printed next steps work."""
 
 import shlex
 
@@ -45,3 +45,12 @@ def test_the_step_after_publish_works_without_a_context(tmp_path):
     verdict = pipeline.run(*shlex.split(step)[1:])
     assert verdict.startswith("VERIFIED")
     assert "offline" not in verdict
+
+
+def test_the_step_after_a_withdrawal_works_once_the_node_has_stopped(tmp_path):
+    log = init_log(tmp_path)
+    write_model(log.top)
+    index = log.run_json(*PUBLISH)["attestations"][-1]["log_index"]
+    said = log.run("attest", "withdrawal", "--target", index, "--reason", "safety", "--since", "2027-01-01")
+    log.run(*shlex.split(said.rpartition("Next: ")[2].splitlines()[0])[1:])
+    assert (log.top / "bundle").is_file()
