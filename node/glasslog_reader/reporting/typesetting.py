@@ -69,6 +69,15 @@ class _Setting(NamedTuple):
     level: int
 
 
+class _LeftToRightRun(Fragment):
+    """A shaped run that can be copied. With fpdf2's ActualText for each cluster, PDFium misplaces Devanagari marks."""
+
+    def _get_actual_texts(self, glyphs: Sequence[dict[str, Any]]) -> dict[int, str]:  # type: ignore[override]
+        if [glyph["cluster"] for glyph in glyphs] == [*range(len(self.string))]:
+            return {}
+        return {0: f"/Span <</ActualText <FEFF{self.string.encode('utf-16-be').hex()}>>> BDC ", len(glyphs): "EMC "}
+
+
 @dataclass(frozen=True, slots=True)
 class _Paragraph:
     """A paragraph's text, with the font, script and direction of each character."""
@@ -265,7 +274,9 @@ class Typesetter(FPDF):
             state.font_size_pt *= _LARGER.get(setting.script, 1)
         if bold and not own and not self._faces[setting.font].bold:
             state.text_mode, state.line_width = TextMode.FILL_STROKE, state.font_size_pt * _STROKE
-        return Fragment(text, state, self.k)
+        if setting.level % 2:  # PDF viewers would reverse the ActualText of a right-to-left run
+            return Fragment(text, state, self.k)
+        return _LeftToRightRun(text, state, self.k)
 
     # --- positioning ---
 
