@@ -72,7 +72,7 @@ class _Setting(NamedTuple):
 class _LeftToRightRun(Fragment):
     """A shaped run that can be copied. With fpdf2's ActualText for each cluster, PDFium misplaces Devanagari marks."""
 
-    def _get_actual_texts(self, glyphs: Sequence[dict[str, Any]]) -> dict[int, str]:  # type: ignore[override]
+    def _get_actual_texts(self, glyphs: Sequence[dict[str, Any]]) -> dict[int, str]:  # type: ignore[override]  # fpdf2's is static
         if [glyph["cluster"] for glyph in glyphs] == [*range(len(self.string))]:
             return {}
         return {0: f"/Span <</ActualText <FEFF{self.string.encode('utf-16-be').hex()}>>> BDC ", len(glyphs): "EMC "}
