@@ -278,7 +278,7 @@ def test_inputs_from_the_hub_are_pinned_to_their_commits(tmp_path: Path, hub: Hu
     (tmp_path / "data" / "train.jsonl").write_text('{"text": "a"}\n')
     commits = hub.push("lab/tiny", tmp_path / "model"), hub.push("datasets/lab/rows", tmp_path / "data")
     done = record(tmp_path, "--base", "hf://lab/tiny", "--data", "hf://datasets/lab/rows", "--", *SHOW_OPTIONS)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == 3, done.stderr  # it only shows its options, and records nothing
     options = json.loads(done.stdout)
     inputs = RunInputs.from_value(options["inputs"], tmp_path / "glasslog-records")
     assert inputs.base == BaseInput(f"hf://lab/tiny@{commits[0]}", measure(tmp_path / "model").content_root)
