@@ -93,7 +93,7 @@ class Lab:
         weights = self.weights_after(0) if load_from is None else load(load_from)
         root = next((dataset.root for dataset in inputs.datasets), None)
         recorder = Recorder(records, name, dataset=root, strict=True).begin(list_tensors(weights))
-        recorder.add_inputs(replace(inputs, loaded_from=load_from, **noted))
+        recorder.add_inputs(replace(inputs, loaded_from=None if recorder.steps else load_from, **noted))
         return recorder, weights
 
     def job(self, out, name="run", *, rates=(1, 1, 1, 1), end="finished", **options):
