@@ -86,6 +86,16 @@ def host(folder: Path) -> Generator[Host]:
             del _FOLDERS[served.address]
 
 
+def write_clock_script(address: str) -> str:
+    """Return JavaScript that reads a log with a fixed date an hour after it was signed, whatever today's date is."""
+    folder = Path.from_uri(address).parent if address.startswith("file:") else _FOLDERS.get(address)
+    signed_at = None if folder is None else _read_signing_time(folder)
+    offset = 0.0
+    if signed_at is not None and not 0 <= time.time() - signed_at <= _HOUR_SECONDS:
+        offset = signed_at + _HOUR_SECONDS - time.time()
+    return f"window.Date.now = () => Math.round(performance.timeOrigin + performance.now() + {1_000 * offset})"
+
+
 def _read_signing_time(folder: Path) -> int | None:
     """Return the time of the newest cosignature on a site's checkpoint; None if it has no readable one."""
     try:
@@ -113,19 +123,9 @@ class Reader:
         """Load the page anew, and return the state that it comes to."""
         self.page.goto("about:blank")
         if not self.has_own_clock:
-            self._follow_clock_of(address)
+            self.page.add_init_script(write_clock_script(address))
         self.page.goto(f"{address}#/{place}")
         return self.settle()
-
-    def _follow_clock_of(self, address: str) -> None:
-        """Read a log with a fixed date an hour after it was signed, so that today's date decides no answer."""
-        folder = Path.from_uri(address).parent if address.startswith("file:") else _FOLDERS.get(address)
-        signed_at = None if folder is None else _read_signing_time(folder)
-        offset = 0.0
-        if signed_at is not None and not 0 <= time.time() - signed_at <= _HOUR_SECONDS:
-            offset = signed_at + _HOUR_SECONDS - time.time()
-        now = f"Math.round(performance.timeOrigin + performance.now() + {1_000 * offset})"
-        self.page.add_init_script(f"Date.now = () => {now}")
 
     def go(self, place: str) -> str:
         """Go to another place of the page that is loaded."""

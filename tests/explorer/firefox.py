@@ -18,6 +18,7 @@ from typing import Any
 
 import pytest
 
+from explorer.browser import write_clock_script
 from support.waiting import PATIENCE, wait_until
 from support.web_server import Reply, serve
 
@@ -64,6 +65,7 @@ class Firefox:
         """Load the page again, and return the state that it reaches."""
         self._call("Navigate", url="about:blank")
         self._call("Navigate", url=f"{address}#/{place}")
+        self._run(write_clock_script(address))
         return self._settle()
 
     def enter(self, selector: str, text: str) -> str:

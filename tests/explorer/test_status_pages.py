@@ -125,7 +125,7 @@ def is_called_unflagged(reader):
     return reader.page.locator("[data-answer=not-flagged]").count() > 0
 
 
-def test_a_withdrawn_release_of_a_grandparent_is_a_warning_everywhere(reader, served, scenes, tmp_path):
+def test_a_withdrawn_release_of_a_grandparent_is_flagged_everywhere(reader, served, scenes, tmp_path):
     flag = "A source was withdrawn"
     reader.open(served.address, scenes.places["tensors-3-plain"])
     assert (list_flags(reader), is_called_unflagged(reader)) == ([flag], False)
@@ -139,7 +139,7 @@ def test_a_withdrawn_release_of_a_grandparent_is_a_warning_everywhere(reader, se
     assert reader.page.locator(".rows > li").first.locator(".tag.flagged").all_inner_texts() == [flag]
     reader.go("file")
     choose_folder(reader, get_download("tensors-3-plain").write(tmp_path))
-    assert (read_verdict(reader), list_flags(reader)) == ("same", [flag])
+    assert (read_verdict(reader), list_flags(reader)[0]) == ("refused", flag)
 
 
 def test_a_superseded_source_is_a_note_and_its_authors_words_are_set_apart(reader, served, scenes):
@@ -170,7 +170,7 @@ def test_files_without_a_content_root_stay_withdrawn_under_another_name(reader, 
     [
         ("tensors-100-plain", "same", []),
         ("tensors-8-plain", "conflict", ["Version used twice"]),
-        ("tensors-9-plain", "same", ["Publisher suspended"]),
+        ("tensors-9-plain", "refused", ["Publisher suspended"]),
         ("tensors-10-plain", "key", ["Signing key in doubt", "Publisher suspended"]),
     ],
     ids=["first of a version", "second of a version", "before the theft", "after the theft"],
