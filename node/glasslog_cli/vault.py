@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from glasslog.bundle.disclosure import check_openings, disclosure_statement, open_bundle
+from glasslog.bundle.disclosure import check_openings, disclosure_statement, fits, open_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
 from glasslog.encoding.statement import (
     JSON_BYTES_MAX,
@@ -57,8 +57,8 @@ from glasslog_lab.sealing.encryption_and_escrow import (
     open_share,
     split_secret,
 )
-from glasslog_lab.sealing.periodic_commitments import PERIOD_SECONDS, queue_item, tick
-from glasslog_lab.sealing.vault import Vault, read_private
+from glasslog_lab.sealing.periodic_commitments import PERIOD_SECONDS, find_period, queue_item, tick
+from glasslog_lab.sealing.vault import Vault, name_item, read_private
 from glasslog_lab.submission.node_address import format_node_command
 
 EXIT_DAMAGED = 1
@@ -156,8 +156,11 @@ def new_vault(
 def list_vault(vault: Annotated[Path, typer.Argument(help=VAULT_HELP)], json: JsonFlag = False) -> None:
     """List a vault's entries, including erased ones."""
     opened = Vault.open(vault)
-    forms, erased = {name: opened.read(name).form for name in opened.names()}, opened.erased()
-    lines = [f"{name} {form}" for name, form in forms.items()] + [f"{name} erased {at}" for name, at in erased.items()]
+    entries = [opened.read(name) for name in opened.names()]
+    forms, erased = {entry.id: entry.form for entry in entries}, opened.erased()
+    batches = {name_item(item): f", in period-{entry.id}.sealed" for entry in entries for item in entry.members}
+    lines = [f"{name} {form}{batches.get(name, '')}" for name, form in forms.items()]
+    lines += [f"{name} erased {at}" for name, at in erased.items()]
     print_result({"entries": forms, "erased": erased}, lines, json=json)
 
 
@@ -248,7 +251,8 @@ def reveal(
 
     Give the file to `glasslog log prove --opening`.
     """
-    kept = Vault.open(vault).read(entry)
+    opened = Vault.open(vault)
+    kept = opened.read(entry)
     if output is None:
         fields = getattr(kept.content, "fields", {})
         print_result(
@@ -257,6 +261,10 @@ def reveal(
             json=json,
         )
         return
+    if find_period(opened, kept.content.item) is not None:
+        fact = f"{entry} was logged in a period's batch, and a proof bundle cannot carry the opening of such an entry"
+        step = f"disclose it to each reader instead: {format_command('vault', 'disclose', '--help')}"
+        raise OperatingError("SEAL-25", fact, step)
     openings = kept.openings(field)
     write_private(output, encode_openings(openings))
     shown = open_field(openings[0])[1][0] if isinstance(openings[0], FieldOpening) else None
@@ -284,7 +292,7 @@ def disclose(
 ) -> None:
     """Disclose a sealed entry to one auditor, encrypted with their public key."""
     reader, data = _read_reader(to), read_small(bundle, BUNDLE_BYTES_MAX)
-    disclosure = make_disclosure(data, Vault.open(vault).read(entry).openings(field), reader)
+    disclosure = _make_disclosure(Vault.open(vault), entry, field, data, reader)
     leaf = entry_bundle(data).entry
     _, author, number, _ = read_sealed_leaf(leaf)
     statement = disclosure_statement(
@@ -298,6 +306,21 @@ def disclose(
         [f"{output}: for {reader.name} ({reader.fingerprint.hex()[:16]}) only. Next: {step}"],
         json=json,
     )
+
+
+def _make_disclosure(vault: Vault, entry: str, fields: list[str] | None, bundle: bytes, reader: Reader) -> bytes:
+    """Return the encrypted disclosure of an entry that was logged alone, or in a period's batch."""
+    kept = vault.read(entry)
+    openings = kept.openings(fields)
+    period = None if fits(bundle, openings[0]) else find_period(vault, kept.content.item)
+    if period is None:
+        return make_disclosure(bundle, openings, reader)
+    place = period.openings([f"/{period.members.index(kept.content.item)}"])
+    if not fits(bundle, place[0]):
+        fact = f"{entry} was logged in a period's batch, and the bundle is of another entry"
+        step = f"give the bundle of the entry that was submitted as period-{period.id}.sealed"
+        raise OperatingError("BUNDLE-08", fact, step)
+    return make_disclosure(bundle, place, reader, member=openings)
 
 
 @with_destination
@@ -396,9 +419,11 @@ def decrypt(
             value | ({} if credit is None else {"publisher": credit.publisher.hex(), "revocation_checked": False})
         )
         return
-    print_line(f"VERIFIED sealed entry {number} of {verified.author}, log index {verified.index}", verdict="pass")
+    entry = f"sealed entry {number} of {verified.author}, log index {verified.index}"
+    print_line(f"VERIFIED offline: {entry}", verdict="pass")
+    print_line("No log was asked whether its key was later revoked or reported as compromised")
     if credit is not None:
-        print_line(f"Publisher ID {credit.publisher.hex()}; revocation not checked, because that needs the log")
+        print_line(f"Publisher ID {credit.publisher.hex()}")
     print_line(describe_policy(policy).line)
     print_lines(opened.render().split("\n"))
     if statement is not None:
@@ -417,7 +442,11 @@ def erase(
     """
     if not yes:
         raise OperatingError("SEAL-29", "erasing cannot be undone", "add --yes")
-    Vault.open(vault).erase(entry, at=_now())
+    from glasslog_lab.detection.watermark.setup_progress import forget_erased_names
+
+    opened = Vault.open(vault)
+    opened.erase(entry, at=_now())
+    forget_erased_names(opened)
     print_result(
         {"id": entry, "erased": True},
         [f"{entry} erased. This does not affect earlier backups, openings already handed out, or escrowed shares"],

@@ -129,7 +129,8 @@ def test_a_prepared_plan_is_reused_unchanged_and_needs_no_weights(case: Case) ->
     glasslog("attest", "model", case.folder / "teacher", "-o", case.folder / "teacher.json")
     second = glasslog(*case.list_init_words(plan, "second", case.folder / "teacher.json"), "--json")
     assert (second.json["plan"], "warning" in second.stderr) == (case.announced["plan"], False)
-    assert "was computed with another model" in glasslog(*case.list_init_words(plan, "third", "ab" * 32)).stderr
+    refusal = glasslog(*case.list_init_words(plan, "third", "ab" * 32), status=2)
+    assert "was computed with another model" in refusal.stderr
     assert read_files(plan) == before
 
 

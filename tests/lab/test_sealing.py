@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -33,6 +34,7 @@ from glasslog_cli import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import destroy, make_private_folder, write_private
+from glasslog_lab.detection.watermark.setup_progress import encrypt_clear_progress, list_progress
 from glasslog_lab.sealing import encryption_and_escrow, periodic_commitments
 from glasslog_lab.sealing.periodic_commitments import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab.sealing.vault import Vault, name_item
@@ -336,8 +338,7 @@ def test_downtime_is_followed_by_one_entry_with_all_that_waited(vault: Vault) ->
     opened = read_openings(period.openings(None))
     items = sorted(item for _, item in kept)
     shown = {
-        open_member(opened, f"/{place}", vault.read(name_item(item)).openings(None)).statement is not None
-        for place, item in enumerate(period.members)
+        open_member(opened, vault.read(name_item(item)).openings(None)).statement is not None for item in period.members
     }
     assert (sorted(period.members), shown) == (items, {True})
 
@@ -522,6 +523,65 @@ def test_commands_from_statement_to_auditor(shell: Callable[..., str]) -> None:
     refused("SEAL-22", lambda: shell("reveal", name, "--vault", "v"))
     refused("FILE-01", lambda: shell("seal", "none.json", "--vault", "v", "-o", "x"))
     refused("SEAL-29", lambda: shell("seal", "s.json", "--vault", "v"))
+
+
+@pytest.mark.parametrize("form", [(), ("--whole",)])
+def test_a_queued_attestation_is_disclosed_without_the_others_of_its_period(shell, form) -> None:
+    shell("new_vault", "v")
+    shell("keygen", "auditor", "-o", "k")
+    names = []
+    for number in range(3):
+        Path("s.json").write_text(to_json(said(number)))
+        names.append(json.loads(shell("seal", "s.json", "--vault", "v", "--queue", "--json", *form))["id"])
+    shell("heartbeat", "--vault", "v", "--outbox", "out")
+    (sent,) = Path("out").iterdir()
+    assert shell("list_vault", "v").count(f", in {sent.name}") == 3
+    log_sealed(str(sent))
+
+    disclosing = ("--vault", "v", "--bundle", "b", "--to", "k.pub")
+    for number, name in enumerate(names):
+        shell("disclose", name, *disclosing, "-o", f"d{number}", "--receipt", f"r{number}.json")
+        opened = json.loads(shell("decrypt", f"d{number}", "--key", "k", "--policy", "policy", "--json"))
+        assert opened["statement"] == json.loads(to_json(said(number)))
+    assert shell("decrypt", "d0", "--key", "k", "--policy", "policy").startswith("VERIFIED offline: ")
+    refused("SEAL-25", lambda: shell("reveal", names[0], "--vault", "v", "-o", "o"))
+
+    # Neither a later attestation nor another one of the period fits the revealed place.
+    key = ReaderKey.parse(Path("k").read_text())
+    genuine, vault = encryption_and_escrow.open_disclosure(Path("d0").read_bytes(), key), Vault.open(Path("v"))
+    for other in (vault.keep(said(0))[0], names[1]):
+        with pytest.raises(ProtocolError, match="SEAL-15"):
+            replace(genuine, member=vault.read(other).openings(None)).reveal()
+
+    shell("seal", "s.json", "--vault", "v", "-o", "alone.sealed")
+    log_sealed("alone.sealed")
+    refused("BUNDLE-08", lambda: shell("disclose", names[0], *disclosing, "-o", "d", "--receipt", "r.json"))
+
+
+def test_a_longer_period_does_not_stop_the_heartbeat(vault: Vault) -> None:
+    node, now = Node(), 1_000 * 3_600
+    assert tick(vault, now, node, period_seconds=60) is Move.SEAL
+    assert tick(vault, now + 3_600, node) is Move.SEAL
+    assert tick(vault, now + 3_660, node, period_seconds=60) is Move.REST
+
+
+def test_a_vault_shows_no_recipient_without_its_key_and_keeps_none_after_an_erasure(shell) -> None:
+    vault = Vault.create(Path("v"))
+    secret, delivery = (vault.keep(said(number))[0] for number in range(2))
+    wanted = {"model": "ab" * 32, "use": "weights", "institute": None, "group": "Acme Research"}
+    stored = {"wanted": wanted, "plan": "{}", "entry": secret, "places": {}, "notes": {"delivery": delivery}}
+    make_private_folder(Path("v/coins"))
+    write_private(Path("v/coins/0123456789abcdef-2.json"), json.dumps(stored).encode())  # as 0.8.0 wrote it
+    (before,) = list_progress(vault)
+    assert (before.attempt, before.wanted.group) == (2, "Acme Research")
+
+    encrypt_clear_progress(vault)
+    assert list_progress(vault) == [before]
+    assert not any(b"Acme" in path.read_bytes() for path in Path("v").rglob("*") if path.is_file())
+
+    shell("erase", delivery, "--vault", "v", "--yes")
+    (after,) = list_progress(vault)
+    assert (after.entry, after.wanted.group) == (secret, "(erased)")
 
 
 def test_escrow_from_the_command_line(shell: Callable[..., str]) -> None:

@@ -14,6 +14,7 @@ import typer
 
 from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.multiple_testing import KEYS
+from glasslog.gate.rejections_and_waivers import read_waivers
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import sponsor_of
@@ -36,7 +37,6 @@ from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_lab.client import Client
 from glasslog_lab.detection.watermark.key_file import ServingKey, Use
 from glasslog_lab.detection.watermark.key_setup import (
-    KeyPurpose,
     KeySetup,
     fetch_beacon_value,
     fetch_bundle,
@@ -47,12 +47,14 @@ from glasslog_lab.detection.watermark.measurement_plan import (
     SETTINGS,
     TEXTS,
     Plan,
+    PlanGap,
     choose_owner_weighting,
     read_plan,
 )
 from glasslog_lab.detection.watermark.plan_settings import OWNER_WEIGHTING, find_given_model
 from glasslog_lab.detection.watermark.probabilities_file import CANDIDATES, check_prepared
 from glasslog_lab.detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
+from glasslog_lab.detection.watermark.setup_progress import KeyPurpose
 from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.log_view import open_lookup
 from glasslog_reader.trust_files import load_policy
@@ -136,19 +138,35 @@ def init(  # noqa: PLR0913 - a command's options
     opened, trusted = Vault.open(vault), load_node_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         require_institute(client, node, institute, policy)
+        last = KeySetup.find_last(opened, request)
+        is_new_secret = new_secret or last is None or not last.announced
+        if is_new_secret:
+            _refuse_gaps(test_plan.list_gaps(chosen), waive)  # before the model runs, which may take hours
         if test_plan.needs_probabilities or _gets_owner_weighting(test_plan, model, opened):
             test_plan = _prepare_plan(test_plan, model, root)
+            if check_prepared(test_plan) != root and is_new_secret:
+                fact = f"{plan / PROBABILITIES} was computed with another model, which can weaken the test"
+                _refuse_gaps([PlanGap(PROBABILITIES, fact, "copy the plan without that file")], waive)
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
-        for gap in () if prepared.announced else test_plan.list_gaps(chosen):
-            print_error(f"warning: {gap}")
         derived = _derive_key(prepared, client, node, trusted, waive, policy)
     is_new = not output.exists()
     derived = replace(derived, key=_write_key(derived.key, output))
     prepared.finish()
     value = {"key": str(output), "written": is_new, **derived.to_value()}
     print_result(value, derived.describe(output, vault, plan, is_new=is_new), json=as_json)
+
+
+def _refuse_gaps(gaps: list[PlanGap], waive: list[str] | None) -> None:
+    """Raise COINS-10 for gaps that are not waived. A plan cannot be corrected once a key is served with it."""
+    waivers = read_waivers(waive)
+    unwaived = [gap for gap in gaps if gap.waiver not in waivers]
+    if unwaived:
+        remedies = " and ".join(gap.remedy for gap in unwaived)
+        option = f"--waive {','.join(gap.waiver for gap in unwaived)}"
+        step = f"{remedies}; or, to commit to the plan as it is, add {option}"
+        refuse("COINS-10", "; ".join(gap.fact for gap in unwaived), step)
 
 
 def _gets_owner_weighting(plan: Plan, model: str, vault: Vault) -> bool:
@@ -173,15 +191,10 @@ def _has_weights(model: str) -> bool:
 
 def _prepare_plan(plan: Plan, model: str, root: str) -> Plan:
     """Return the plan with the served model's probabilities, which are computed unless its folder has them."""
-    if plan.probabilities is None:
-        _compute_probabilities(plan, model, root)
-        plan = read_plan(plan.folder)
-    if check_prepared(plan) != root:
-        print_error(
-            f"warning: {plan.folder / PROBABILITIES} was computed with another model, which can weaken the test. For "
-            "this model's own, copy the plan without that file"
-        )
-    return plan
+    if plan.probabilities is not None:
+        return plan
+    _compute_probabilities(plan, model, root)
+    return read_plan(plan.folder)
 
 
 def _compute_probabilities(plan: Plan, model: str, root: str) -> None:

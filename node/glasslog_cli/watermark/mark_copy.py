@@ -52,7 +52,8 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import cannot_write, write_private
 from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
-from glasslog_lab.detection.watermark.key_setup import KeyPurpose, KeySetup, fetch_beacon_value, pack_sealed
+from glasslog_lab.detection.watermark.key_setup import KeySetup, fetch_beacon_value, pack_sealed
+from glasslog_lab.detection.watermark.setup_progress import KeyPurpose
 from glasslog_lab.detection.weight_watermark.copy_setup import CopySetup
 from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.log_view import open_lookup

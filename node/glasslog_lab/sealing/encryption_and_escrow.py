@@ -9,7 +9,7 @@ from typing import Protocol
 from cryptography.hazmat.primitives.asymmetric.mlkem import MLKEM768PublicKey
 from nacl.public import PublicKey, SealedBox
 
-from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure, check_openings
+from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure
 from glasslog.encoding import codec
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.disclosure_encryption import MLKEM_SEED_BYTES, X25519_BYTES, Reader, ReaderKey, make_envelope
@@ -56,13 +56,14 @@ def seal_to(reader: Reader, purpose: str, content: bytes) -> bytes:
     )
 
 
-def disclose(bundle: bytes, openings: Sequence[Opening], reader: Reader) -> bytes:
+def disclose(bundle: bytes, openings: Sequence[Opening], reader: Reader, member: Sequence[Opening] = ()) -> bytes:
     """Check revealed values against the commitment in a proof bundle, then encrypt both to a recipient.
 
-    Raises BUNDLE-nn or SEAL-nn.
+    ``member`` is as in ``Disclosure``. Raises BUNDLE-nn or SEAL-nn.
     """
-    check_openings(bundle, openings)
-    return seal_to(reader, DISCLOSURE_PURPOSE, Disclosure(bundle, tuple(openings)).encode())
+    disclosure = Disclosure(bundle, tuple(openings), tuple(member))
+    disclosure.reveal()
+    return seal_to(reader, DISCLOSURE_PURPOSE, disclosure.encode())
 
 
 def open_disclosure(data: bytes, key: ReaderKey) -> Disclosure:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import Enum
 from typing import Any
 
@@ -17,7 +17,7 @@ from glasslog.errors import DecodeError
 from glasslog.sealing.commitments import decode_item
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import destroy, make_private_folder, write_private
-from glasslog_lab.sealing.vault import Vault, name_item, read_private
+from glasslog_lab.sealing.vault import Vault, VaultEntry, name_item, read_private
 
 PERIOD_SECONDS = 3_600
 _STATE_BYTES_MAX = 4_096
@@ -35,16 +35,21 @@ class Move(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ClockState:
-    """Heartbeat state: the last ``period`` (since 1970) with an accepted entry, and any unacknowledged vault ID."""
+    """Heartbeat state: the last ``period`` (since 1970) with an accepted entry, and any unacknowledged vault ID.
+
+    ``seconds`` is the length of that period, if it is known.
+    """
 
     period: int
     waiting: str | None
+    seconds: int | None = None
 
 
 def next_move(now: int, period_seconds: int, state: ClockState) -> tuple[Move, int]:
     """Return the heartbeat action due at Unix time ``now``, and the period. A clock set back causes no action."""
     period = now // period_seconds
-    if period <= state.period:
+    last_end = (state.period + 1) * (state.seconds or period_seconds)
+    if now < last_end:
         return Move.REST, period
     return (Move.SEAL if state.waiting is None else Move.RESEND), period
 
@@ -53,6 +58,13 @@ def queue_item(vault: Vault, item: bytes) -> None:
     """Queue a commitment that is already in the vault for the next period's entry; raises FILE-08."""
     make_private_folder(vault.path / "queue")
     write_private(vault.path / "queue" / name_item(item), item)
+
+
+def find_period(vault: Vault, item: bytes) -> VaultEntry | None:
+    """Return the period's batch that has a queued commitment, if any does; raises as ``Vault.read``."""
+    if not (vault.path / "clock.json").exists():
+        return None
+    return next((entry for entry in map(vault.read, vault.names()) if item in entry.members), None)
 
 
 def tick(vault: Vault, now: int, send: Send, *, period_seconds: int = PERIOD_SECONDS) -> Move:
@@ -68,7 +80,7 @@ def tick(vault: Vault, now: int, send: Send, *, period_seconds: int = PERIOD_SEC
     if move is Move.SEAL:
         items = _queued(vault)
         name, _ = vault.keep_period(items)
-        _write_state(vault, ClockState(state.period, name))
+        _write_state(vault, replace(state, waiting=name))
         for item in items:
             destroy(vault.path / "queue" / name_item(item))
     else:
@@ -76,7 +88,7 @@ def tick(vault: Vault, now: int, send: Send, *, period_seconds: int = PERIOD_SEC
         for item in vault.read(name).members:  # a crash may have left them in the queue
             destroy(vault.path / "queue" / name_item(item))
     send(vault.read(name).content.item, f"period-{name}")
-    _write_state(vault, ClockState(period, None))
+    _write_state(vault, ClockState(period, None, period_seconds))
     return move
 
 
@@ -101,7 +113,8 @@ def _read_state(vault: Vault) -> ClockState:
         return ClockState(-1, None)
     with suppress(TypeError, ValueError, KeyError, RecursionError):
         fields: dict[str, Any] = json.loads(data)
-        if type(fields["period"]) is int and isinstance(fields["waiting"], str | None):
+        has_numbers = type(fields["period"]) is int and isinstance(fields.get("seconds"), int | None)
+        if has_numbers and isinstance(fields["waiting"], str | None):
             return ClockState(**fields)
     step = "delete it after this period ends: two entries in one period would stand out"
     raise OperatingError("SEAL-28", f"{vault.path}/clock.json is damaged", step)

@@ -188,6 +188,17 @@ class Vault:
         """The vault's key, for escrow."""
         return bytes(self._box)
 
+    def encrypt(self, data: bytes) -> bytes:
+        """Encrypt the content of another file in the vault's folder."""
+        return bytes(self._box.encrypt(data))
+
+    def decrypt(self, data: bytes) -> bytes:
+        """Reverse ``encrypt``; raises ValueError if the data is damaged, or is of another vault."""
+        try:
+            return self._box.decrypt(data)
+        except CryptoError as error:
+            raise ValueError("the data was not encrypted with this vault's key") from error
+
     def erase(self, name: str, *, at: str) -> None:
         """Destroy an entry's key and then its content; ``at`` is the RFC 3339 time for the tombstone.
 

@@ -25,12 +25,14 @@ from glasslog.sealing.openings import (
     RevealedContent,
     decode_openings,
     encode_openings,
+    open_member,
     read_openings,
 )
 from glasslog.sealing.publisher_commitments import check_commitment
 from glasslog.trust.policy import Policy
 
 DISCLOSURE_DOMAIN = "glasslog/disclosed/v1"
+QUEUED_DISCLOSURE_DOMAIN = "glasslog/disclosed/v2"
 DISCLOSURE_PURPOSE = "disclosure"
 
 
@@ -84,14 +86,22 @@ def open_bundle(bundle: bytes, opening: Opening) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Disclosure:
-    """The plaintext of a disclosure: the bundle of a sealed entry, and openings of that entry."""
+    """The plaintext of a disclosure: the bundle of a sealed entry, and openings of that entry.
+
+    For a queued attestation (X10), the entry is a period's batch. ``openings`` then reveal the attestation's place in
+    the batch, and ``member`` reveals the attestation.
+    """
 
     bundle: bytes
     openings: tuple[Opening, ...]
+    member: tuple[Opening, ...] = ()
 
     def encode(self) -> bytes:
         """Return the bytes to encrypt."""
-        return codec.encode([DISCLOSURE_DOMAIN, self.bundle, encode_openings(self.openings)])
+        openings = encode_openings(self.openings)
+        if self.member:
+            return codec.encode([QUEUED_DISCLOSURE_DOMAIN, self.bundle, openings, encode_openings(self.member)])
+        return codec.encode([DISCLOSURE_DOMAIN, self.bundle, openings])
 
     @classmethod
     def decode(cls, data: bytes) -> Disclosure:
@@ -100,24 +110,34 @@ class Disclosure:
         Raises:
             DecodeError: SEAL-09 if it is malformed; SEAL-04 if its openings are invalid.
         """
+        is_queued = data[1:].startswith(codec.encode(QUEUED_DISCLOSURE_DOMAIN))  # after the array's head
+        domain = QUEUED_DISCLOSURE_DOMAIN if is_queued else DISCLOSURE_DOMAIN
         try:
-            reader = ArrayReader.parse(data, "disclosure", size_max=ENVELOPE_BYTES_MAX, domain=DISCLOSURE_DOMAIN)
+            reader = ArrayReader.parse(data, "disclosure", size_max=ENVELOPE_BYTES_MAX, domain=domain)
             bundle = reader.bytes("bundle", most=BUNDLE_BYTES_MAX)
             openings = reader.bytes("openings", most=OPENINGS_BYTES_MAX)
+            member = reader.bytes("member", most=OPENINGS_BYTES_MAX) if is_queued else None
             reader.end()
         except DecodeError as error:
             raise DecodeError("SEAL-09", f"not a disclosure: {error.fact}") from error
-        return cls(bundle, decode_openings(openings))
+        return cls(bundle, decode_openings(openings), () if member is None else decode_openings(member))
+
+    def reveal(self) -> RevealedContent:
+        """Check every opening against the bundle's entry, and return the content, without verifying the bundle.
+
+        Raises:
+            ProtocolError: as ``check_openings`` and ``open_member``.
+        """
+        opened = check_openings(with_opening(self.bundle, None), self.openings)
+        return open_member(opened, self.member) if self.member else opened
 
     def verify(self, policy: Policy) -> tuple[Verified, RevealedContent]:
         """Verify the bundle against the policy, and every opening against the entry it proves.
 
         Raises:
-            ProtocolError: as ``verify_bundle`` and ``check_openings``.
+            ProtocolError: as ``verify_bundle`` and ``reveal``.
         """
-        bare = with_opening(self.bundle, None)
-        verified = verify_bundle(bare, policy)
-        return verified, check_openings(bare, self.openings)
+        return verify_bundle(with_opening(self.bundle, None), policy), self.reveal()
 
 
 def disclosure_statement(

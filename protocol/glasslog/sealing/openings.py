@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -22,6 +23,7 @@ from glasslog.sealing.field_commitments import PADDING, commit_member, join_fiel
 
 OPENINGS_DOMAIN = "glasslog/openings/v1"
 OPENINGS_BYTES_MAX = 8 << 20
+_PLACE = re.compile(r"/[0-9]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,15 +95,17 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Reveal
     return RevealedContent(first.salt, root, first.count, fields, complete, _join_if_any(fields) if complete else None)
 
 
-def open_member(period: RevealedContent, name: str, openings: Sequence[Opening]) -> RevealedContent:
+def open_member(period: RevealedContent, openings: Sequence[Opening]) -> RevealedContent:
     """Return the revealed content of one item of a period's batch; ``period`` is the batch's verified content.
 
     Raises:
-        ProtocolError: SEAL-15 if the batch does not have this item under ``name``; otherwise as ``read_openings``.
+        ProtocolError: SEAL-15 if no revealed field of the batch is this item; otherwise as ``read_openings``.
     """
     opened = read_openings(openings)
-    if period.fields.get(name) != commit_member(opened.salt, opened.content_root):
-        raise ProofError("SEAL-15", f"the period's batch does not contain this content as {name[:80]!r}")
+    member = commit_member(opened.salt, opened.content_root)
+    # A statement's field may have any value, so only a field with the name of a batch's place counts.
+    if not any(_PLACE.fullmatch(name) and value == member for name, value in period.fields.items()):
+        raise ProofError("SEAL-15", "the period's batch does not contain this content")
     return opened
 
 

@@ -120,6 +120,8 @@ def test_a_publishers_watermark_is_created_revealed_and_tested(network, publishe
     institute, examiner, _ = (node for node in network.validators if node.name != sponsor.name)
     (tmp_path / "plan").mkdir()
     (tmp_path / "plan" / "texts.jsonl").write_text('"The rain fell on the hills."\n')
+    (tmp_path / "plan" / "prompts.jsonl").write_text('"The rain"\n')
+    (tmp_path / "plan" / "plan.toml").write_text(f'references = ["{sha256(b"reference").hexdigest()}"]')
     (tmp_path / "plan" / "tokenizer.json").write_text('{"model": {"type": "WordLevel"}}')
     init = f"watermark init --model {sha256(b'model').hexdigest()} --plan plan --vault vault -o key --json"
     init += f" --node {publisher.url}"

@@ -434,8 +434,9 @@ def test_period_proves_each_member_and_an_empty_one_looks_the_same(members: int)
     for n, content in enumerate(contents):
         assert isinstance(content, FieldContent)
         assert opened is not None
-        assert open_member(opened, f"/{n}", content.openings()).statement == sample()
-        assert code_of(open_member, opened, f"/{n + 1}", content.openings()) == "SEAL-15"
+        assert open_member(opened, content.openings()).statement == sample()
+        others = read_openings(period.openings([f"/{(n + 1) % members}"]))
+        assert members == 1 or code_of(open_member, others, content.openings()) == "SEAL-15"
 
 
 def test_period_holds_items_only_and_not_too_many() -> None:

@@ -1,20 +1,17 @@
 """Create a watermark key: commit a plan and a secret in the log, then derive the key (B2 to B5).
 
-``VAULT/coins/NAME.json`` records the progress, so that repeating the command resumes without logging anything twice.
+The vault records the progress, so that repeating the command resumes without logging anything twice.
 The secret is stored only in its vault entry.
 """
 
 from __future__ import annotations
 
 import base64
-import json
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass, field, replace
-from hashlib import sha256
-from pathlib import Path
-from typing import Any, Literal, Self, cast
+from dataclasses import replace
+from typing import Any, Self, cast
 
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import entry_bundle
@@ -29,52 +26,29 @@ from glasslog.predicates.weight_watermark import WeightWatermarkPlan
 from glasslog.sealing.publisher_commitments import read_sealed_leaf
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import make_private_folder, write_private
 from glasslog_lab.client import Client, Receipt
-from glasslog_lab.detection.watermark.key_file import ServingKey, Use
+from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.measurement_plan import Plan, attest_plan, list_differences
 from glasslog_lab.detection.watermark.randomness_beacon_publisher import BeaconSearch
-from glasslog_lab.sealing.vault import Vault, name_item, read_private
+from glasslog_lab.detection.watermark.setup_progress import (
+    KeyPurpose,
+    Progress,
+    encrypt_clear_progress,
+    list_progress,
+    save_progress,
+)
+from glasslog_lab.sealing.vault import Vault, name_item
 from glasslog_lab.spool import MEDIA_TYPES, Waiting
 
 _ANNOUNCEMENT = "coins"  # the name of that step in the progress file
-_STATE_BYTES_MAX = 1 << 20
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0  # seconds between polls of the log
-
-
-@dataclass(frozen=True, slots=True)
-class KeyPurpose:
-    """The options that a watermark secret was created with, which identify its setup when the command is repeated.
-
-    For the weights of one copy, ``group`` is the recipient.
-    """
-
-    model: str
-    use: Use | Literal["weights"]
-    institute: str | None
-    group: str | None
-
-
-@dataclass(frozen=True, slots=True)
-class _State:
-    """Saved setup progress: the plan's attestation, the secret's vault ID and the log indexes of published entries.
-
-    ``notes`` are for a subclass's further steps.
-    """
-
-    wanted: KeyPurpose
-    plan: str
-    entry: str
-    places: dict[str, int] = field(default_factory=dict[str, int])
-    finished: bool = False
-    notes: dict[str, str] = field(default_factory=dict[str, str])
 
 
 class KeySetup:
     """A resumable setup of one watermark key."""
 
-    def __init__(self, vault: Vault, path: Path, state: _State) -> None:
-        self._vault, self._path, self._state = vault, path, state
+    def __init__(self, vault: Vault, state: Progress) -> None:
+        self._vault, self._state = vault, state
 
     @classmethod
     def begin(
@@ -88,9 +62,10 @@ class KeySetup:
             OperatingError: COINS-20 if it was started with another plan; COINS-10 if the plan cannot be attested;
                 SEAL-nn.
         """
-        make_private_folder(vault.path / "coins")
-        found, path = cls._find_last(vault, purpose)
+        encrypt_clear_progress(vault)
+        found, attempt = cls.find_last(vault, purpose), 1
         if found is not None:
+            attempt = found._state.attempt + 1  # noqa: SLF001 - of this class
             differences = _list_differences(plan, from_json(found._state.plan))  # noqa: SLF001 - of this class
             if not differences and not (start_again and found.finished):
                 return found
@@ -104,28 +79,20 @@ class KeySetup:
         group = None if purpose.use == "weights" else purpose.group  # a recipient has its own sealed entry (WW7)
         secret = WatermarkSecret(secret=base64.b64encode(secrets.token_bytes(32)).decode(), group=group)
         entry, _ = vault.keep(secret.statement(model), whole=True)
-        setup = cls(vault, path, _State(purpose, attestation, entry))
+        setup = cls(vault, Progress(attempt, purpose, attestation, entry))
         setup._keep(setup._state)
         return setup
 
     @classmethod
     def find_last(cls, vault: Vault, purpose: KeyPurpose) -> Self | None:
-        """Return the newest setup for this purpose; raises SEAL-nn if it is unreadable."""
-        return cls._find_last(vault, purpose)[0]
-
-    @classmethod
-    def _find_last(cls, vault: Vault, purpose: KeyPurpose) -> tuple[Self | None, Path]:
-        """Also return the path of the next setup."""
-        name, number, found = sha256(json.dumps(asdict(purpose)).encode()).hexdigest()[:16], 1, None
-        while (read := _read_state(path := vault.path / "coins" / f"{name}-{number}.json")) is not None:
-            found, number = cls(vault, path, read), number + 1
-        return found, path
+        """Return the newest setup for this purpose; raises SEAL-nn if one is unreadable."""
+        states = [state for state in list_progress(vault) if state.wanted == purpose]
+        return cls(vault, max(states, key=lambda state: state.attempt)) if states else None
 
     @classmethod
     def list_all(cls, vault: Vault, use: str) -> list[Self]:
         """Return the vault's setups for one use; raises SEAL-nn if one is unreadable."""
-        states = ((path, _read_state(path)) for path in sorted((vault.path / "coins").glob("*.json")))
-        return [cls(vault, path, state) for path, state in states if state is not None and state.wanted.use == use]
+        return [cls(vault, state) for state in list_progress(vault) if state.wanted.use == use]
 
     def has_plan(self, plan: Plan) -> bool:
         """Return whether this setup commits to the plan, as its folder is now."""
@@ -238,8 +205,8 @@ class KeySetup:
             self._keep(replace(self._state, places={**self._state.places, name: index}))
         return self._state.places[name]
 
-    def _keep(self, state: _State) -> None:
-        write_private(self._path, json.dumps(asdict(state), indent=1).encode(), replace=True)
+    def _keep(self, state: Progress) -> None:
+        save_progress(self._vault, state)
         self._state = state
 
 
@@ -322,16 +289,3 @@ def _unusable_beacon(announced: Announcement, fact: str) -> OperatingError:
 def fetch_bundle(client: Client, index: int) -> bytes:
     """Return the dated bundle of a member's entry."""
     return client.fetch(f"/v1/bundles/{index}?version=2")
-
-
-def _read_state(path: Path) -> _State | None:
-    data = read_private(path, _STATE_BYTES_MAX)
-    if data is None:
-        return None
-    try:
-        fields: dict[str, Any] = json.loads(data)
-        fields |= {"wanted": KeyPurpose(**fields["wanted"])}
-        return _State(**fields)
-    except (ValueError, TypeError, LookupError) as error:
-        step = "restore it from a backup, or move it away: the same command then creates a new secret"
-        raise OperatingError("SEAL-23", f"{path} is damaged", step) from error

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, cast
 
 from glasslog.encoding.statement import Statement
+from glasslog.gate.rejections_and_waivers import make_waiver
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.schema import dump_record
@@ -55,6 +56,19 @@ class Choice(NamedTuple):
         return sha256(encoded).digest()
 
 
+class PlanGap(NamedTuple):
+    """A part of a plan that is missing or unsuitable, so that later tests are weaker or impossible."""
+
+    part: str
+    fact: str
+    remedy: str
+
+    @property
+    def waiver(self) -> str:
+        """The value of ``--waive`` that accepts this gap."""
+        return make_waiver("watermark plan", self.part)
+
+
 @dataclass(frozen=True, slots=True)
 class Plan:
     """A parsed test plan. ``digests`` has each file's SHA-256, and ``references`` are hexadecimal content roots."""
@@ -76,16 +90,15 @@ class Plan:
         """Whether suspects are scored with the served model's probabilities (specs/protocol/watermark.md, B20)."""
         return self.settings.weighting == OWNER_WEIGHTING
 
-    def list_gaps(self, use: Use) -> list[str]:
-        """Return a warning for each omitted optional part that limits later tests."""
-        gaps = list[str]()
+    def list_gaps(self, use: Use) -> list[PlanGap]:
+        """Return each omitted optional part that limits later tests."""
+        gaps = list[PlanGap]()
         if use == "text" and not self.prompts:
-            gaps.append(f"{self.folder} has no {PROMPTS}: a suspect that returns only text can never be tested")
+            fact = f"{self.folder} has no {PROMPTS}, so a suspect that returns only text can never be tested"
+            gaps.append(PlanGap(PROMPTS, fact, f"write {PROMPTS}"))
         if use != "labels" and not self.references:
-            gaps.append(
-                f"{self.folder} names no reference models: evidence needs a third-party model that is older than the "
-                "key"
-            )
+            fact = f"{self.folder} names no reference models, and evidence needs a third party's older model"
+            gaps.append(PlanGap("references", fact, f"add `references` to {SETTINGS}"))
         return gaps
 
 

@@ -16,7 +16,8 @@ from glasslog.predicates.weight_watermark import WeightWatermarkCommitment, Weig
 from glasslog.sealing.commitments import Opening
 from glasslog_host.errors import refuse
 from glasslog_lab.client import Client
-from glasslog_lab.detection.watermark.key_setup import KeyPurpose, KeySetup, pack_sealed
+from glasslog_lab.detection.watermark.key_setup import KeySetup, pack_sealed
+from glasslog_lab.detection.watermark.setup_progress import KeyPurpose
 from glasslog_lab.sealing.vault import Vault
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hmac
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -29,7 +30,7 @@ from glasslog_cli.node.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import write_private
 from glasslog_lab.client import Client
-from glasslog_lab.detection.watermark import key_setup
+from glasslog_lab.detection.watermark import setup_progress
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.randomness_beacon_publisher import (
     PERIOD_MS,
@@ -59,6 +60,8 @@ def folder(tmp_path: Path) -> Path:
     plan = tmp_path / "plan"
     plan.mkdir()
     (plan / "texts.jsonl").write_text('"The rain fell on the hills."\n')
+    (plan / "prompts.jsonl").write_text('"The rain"\n')
+    (plan / "plan.toml").write_text(f'references = ["{sha256(b"reference").hexdigest()}"]')
     (plan / "tokenizer.json").write_text('{"model": {"type": "WordLevel"}}')
     Vault.create(tmp_path / "vault")
     return tmp_path
@@ -196,8 +199,6 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
     command = [sys.executable, "-m", "glasslog_cli", *words.split(), "--node", str(lab.config_path)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
-        assert "warning: " in process.stderr.readline()  # the plan has no prompts
-        assert "warning: " in process.stderr.readline()  # and no references
         _, is_announced, index = process.stderr.readline().partition("announced at log index ")
         assert is_announced
         assert f"waiting for the next beacon value of {institute.name}. It is due at" in process.stderr.readline()
@@ -260,7 +261,7 @@ def test_no_crash_enters_anything_twice(
             raise KeyboardInterrupt
         write(path, data, replace=replace)
 
-    monkeypatch.setattr(key_setup, "write_private", crash)
+    monkeypatch.setattr(setup_progress, "write_private", crash)
     statuses = list[int]()
     while not statuses or statuses[-1]:
         statuses.append(run_command(f"{words} --node {lab.config_path}")[0])
@@ -281,3 +282,17 @@ def test_no_crash_enters_anything_twice(
     made = glasslog(f"{other} --new-secret", lab)
     assert ServingKey.read(folder / "other").coins.hex() == made["coins"]
     assert ServingKey.read(folder / "other").key != ServingKey.read(folder / "key").key
+
+
+def test_a_plan_with_gaps_is_logged_only_with_the_waivers_that_its_refusal_names(network, folder) -> None:
+    lab, words = network.labs[0], prepare(folder, "--without-institute")
+    (folder / "plan" / "prompts.jsonl").unlink()
+    (folder / "plan" / "plan.toml").unlink()
+    before = len(list_said(lab, lab.name))
+    status, _, said = run_command(f"{words} --node {lab.config_path}")
+    assert (status, "can never be tested" in said, "no reference models" in said) == (2, True, True)
+    assert (len(list_said(lab, lab.name)), list(Vault.open(folder / "vault").names())) == (before, [])
+
+    (option,) = re.findall(r"--waive [0-9a-f,]+", said)
+    first = glasslog(f"{words} {option}", lab)
+    assert glasslog(words, lab)["coins"] == first["coins"], "a plan that is announced needs no waiver"

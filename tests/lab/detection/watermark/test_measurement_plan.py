@@ -60,8 +60,8 @@ def test_plan_is_read_with_the_usual_settings(folder: Path) -> None:
 
 
 def test_what_a_plan_lacks_for_good_is_told(folder: Path) -> None:
-    told = [gap.removeprefix(f"{folder} ").partition(":")[0] for gap in read_plan(folder).list_gaps("text")]
-    assert told == ["has no prompts.jsonl", "names no reference models"]
+    told = [gap.part for gap in read_plan(folder).list_gaps("text")]
+    assert told == ["prompts.jsonl", "references"]
     (folder / "prompts.jsonl").write_text('"Once upon a time"\n')
     (folder / "plan.toml").write_text(f'references = ["{"ab" * 32}"]\n')
     assert read_plan(folder).list_gaps("text") == []
