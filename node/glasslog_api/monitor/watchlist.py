@@ -213,7 +213,8 @@ def _read_location(watch: Watch, place: str) -> Watch:
     weights = identify_weights(place)
     watch = watch._replace(roots=tuple(weights.digests), files=weights.files)
     proved = _read_proof(path / PROOF_NAME) if path is not None and (path / PROOF_NAME).is_file() else None
-    if proved is not None and proved[1] in watch.roots:
+    # A distributor may have written the proof beside the user's own weights, and must not count as the user.
+    if proved is not None and proved[1] in watch.roots and not watch.is_own:
         watch = watch._replace(author=watch.author or proved[0])
     if watch.is_own and weights.no_root is None:
         from glasslog_api.parts.fingerprints import read_matrices

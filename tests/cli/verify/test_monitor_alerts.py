@@ -284,6 +284,18 @@ def test_my_declared_base_is_no_look_alike_and_a_declared_fine_tune_is_called_on
     assert (alert["kind"], alert["index"], alert["details"]["declared"]) == ("fingerprint", at, True)
 
 
+def test_a_distributors_proof_beside_my_weights_does_not_hide_its_claim(log, tmp_path):
+    (tmp_path / "mine").mkdir()
+    weights = save(tmp_path / "mine" / "model.safetensors", make_model(1))
+    [subject] = read_subjects(make_fingerprint_attestation(compute_fingerprint(weights), "copy"))
+    predicate, _ = claims_ledger.model("copy")(None)
+    predicate = replace(predicate, content_root=Commitment(digest=subject.digest))
+    (at,) = log.add(OTHER_LAB, predicate.statement(subject))
+    log.publish()
+    assert run_cli("log", "prove", at, "--log", log.site, "-o", tmp_path / "mine" / "glasslog.proof").returncode == 0
+    assert log.check(*ME, "--own", tmp_path / "mine").found == [("weights", at)]
+
+
 @pytest.mark.parametrize("is_publisher", [False, True])
 def test_watchlist_file_takes_proofs_beside_it(log, tmp_path, is_publisher):
     log.add(OTHER_LAB, model("earlier", "tuned"))
