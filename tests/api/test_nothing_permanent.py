@@ -129,8 +129,7 @@ def test_a_private_base_is_cited_by_its_content_root_until_it_is_pinned(pins, mo
     assert list_naming() == [True, True]
 
 
-def test_a_base_is_not_named_if_the_hub_cannot_say_that_it_is_public(pins, monkeypatch):
-    monkeypatch.setenv("HF_TOKEN", "hf_" + "a" * 34)
+def test_a_base_is_not_named_if_the_hub_cannot_say_that_it_is_public(pins):
     address = f"{pins.url('base')}@{pins.push('base')}"
     write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
     assert publish(pins, base=address, dry_run=True).warnings == ()

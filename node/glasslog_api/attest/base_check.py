@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from glasslog.predicates.field_types import Resource
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.publisher_references import identify, name_author
-from glasslog_api.parts.model_cards import cite_hub_base, has_hub_token
+from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.base_commit import UnknownCommitError, choose_base_commit, find_unnamed_commit
 from glasslog_api.publish.base_privacy import BasePrivacy
 from glasslog_api.publish.own_entries import OwnEntries
@@ -41,8 +41,6 @@ def choose_cited_commit(
 def cite_base_commit(location: Location, pin: HubPin, root: bytes, places: LookupSources) -> Resource:
     """Do as ``cite_hub_base``, but leave out the name of a private repository."""
     reference = cite_hub_base(location, pin, root)
-    if not has_hub_token():  # the answer needs no log
-        return reference
     with ExitStack() as stack:
         own = OwnEntries("publisher", None)
         with suppress(OperatingError):  # attesting must work offline

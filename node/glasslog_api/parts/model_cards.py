@@ -15,7 +15,7 @@ from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.hub.hub_addresses import HubPin
-from glasslog_artifacts.hub.hub_errors import GONE, Failure, Foreign, HubError, import_hub
+from glasslog_artifacts.hub.hub_errors import GONE, Failure, Foreign, HubError
 from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_artifacts.hub.hub_transfers import read_past_cache
 from glasslog_artifacts.hub.repository_names import find_repository
@@ -102,14 +102,6 @@ def find_present_name(repository: str, tolerated: Collection[Failure] = ()) -> s
     """
     info = _look_up(repository, tolerated)
     return None if info is None else find_repository(info.id)
-
-
-def has_hub_token() -> bool:
-    """Return whether the Hub's client has a token, with which it may have downloaded private repositories."""
-    try:
-        return import_hub(HUB_PREFIX).get_token() is not None
-    except OperatingError, OSError, ValueError:  # there is no client, or it cannot use the token
-        return False
 
 
 def ask_if_public(repository: str) -> bool:

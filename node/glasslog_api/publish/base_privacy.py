@@ -10,7 +10,7 @@ from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, Pin
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.arguments import OnNote
-from glasslog_api.parts.model_cards import ask_if_public, has_hub_token
+from glasslog_api.parts.model_cards import ask_if_public
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError
@@ -44,8 +44,7 @@ class BasePrivacy:
         return Resource(digest=digest, annotations=None if author is None else {"author": author})
 
     def _decide(self, repository: str, root: bytes) -> bool:
-        if not has_hub_token():
-            return True  # without a token, this user can download only public repositories
+        # Having no token proves nothing: another job or user may have put a private repository into the cache.
         if self._is_logged(repository, root):
             return True
         source = HUB_PREFIX + repository

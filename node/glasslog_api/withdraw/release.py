@@ -173,7 +173,7 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
 ) -> WithdrawResult:
     """Withdraw your release, pins or dataset. A withdrawal is public and final.
 
-    ``verify`` with a log refuses a withdrawn release or pin, and warns of a model whose source is withdrawn for cause.
+    ``verify`` with a log refuses a withdrawn release or pin, and a model whose source is withdrawn for cause.
 
     For cause, it also vetoes other authors' pins of the source, or another author's release: it withdraws copies of
     them, and then logs the copies.

@@ -23,6 +23,7 @@ from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.replay.segments import Replayed
 from support.command_line import invoke
+from support.hub_server import serve_hub
 from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors
 
@@ -215,8 +216,14 @@ def record_tied(folder: Path) -> bytes:
     return content_root(state(1)[:1])
 
 
+@pytest.fixture
+def hub(tmp_path: Path):
+    yield from serve_hub(tmp_path / "hub-cache")
+
+
 @pytest.mark.parametrize("given", ["weights", "attestation", "root", "snapshot", "followed"])
-def test_a_parent_also_attests_the_initial_weights_as_derived_from_it(tmp_path: Path, given: str) -> None:
+def test_a_parent_also_attests_the_initial_weights_as_derived_from_it(tmp_path: Path, hub, given: str) -> None:
+    hub.commit("org/base", {})  # only a public repository is named
     root, base, commit = record_tied(tmp_path), tmp_path / "base.safetensors", "ab" * 20
     snapshot = tmp_path / "models--org--base" / "snapshots" / commit
     snapshot.mkdir(parents=True)
