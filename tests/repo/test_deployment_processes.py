@@ -196,7 +196,8 @@ def run_chart(network: Network, node: NodeConfig, tmp_path: Path) -> None:
     pod = objects["StatefulSet"]["spec"]["template"]["spec"]
     (init,), (main, public) = pod["initContainers"], pod["containers"]
     mounts = {one["name"]: one["mountPath"] for each in (init, main) for one in each["volumeMounts"]}
-    assert {one["name"] for one in public["volumeMounts"]} == {"config", "network", "data"}
+    seen = {one["name"]: one.get("subPath") for one in public["volumeMounts"]}
+    assert seen == {"config": None, "network": None, "data": "node"}
 
     def relocate(text: str) -> str:
         volumes = {path: str(tmp_path / name) for name, path in mounts.items()} | {"0.0.0.0": "127.0.0.1"}
@@ -217,8 +218,17 @@ def run_chart(network: Network, node: NodeConfig, tmp_path: Path) -> None:
     mount(tmp_path / "config", {"config.toml": relocate(objects["ConfigMap"]["data"]["config.toml"]).encode()})
     script = [*map(relocate, init["command"])]
     assert subprocess.run(script, env={"PATH": PATH, "POD": "log-1"}, check=False).returncode == 2
-    assert not any((tmp_path / "private").iterdir())
+    assert not any((tmp_path / "data").iterdir())
     subprocess.run(script, env={"PATH": PATH, "POD": "log-0"}, check=True)
+
+    # A new pod keeps a key that a command replaced, and does not bring back one that a command destroyed.
+    replaced, destroyed = tmp_path / "data/keys/replaced.key", tmp_path / "keys/destroyed.key"
+    for path in (replaced, tmp_path / "keys/replaced.key", destroyed):
+        path.write_text(str(path))
+    subprocess.run(script, env={"PATH": PATH, "POD": "log-0"}, check=True)
+    assert (replaced.read_text(), replaced.with_name(destroyed.name).exists()) == (str(replaced), False)
+    replaced.unlink()
+
     for path in node.data.parent.glob("data*") if node.on_demand else ():  # a lone node cannot recover from peers
         path.rename(tmp_path / "data/node" / path.name)
     for container in (main, public):

@@ -103,7 +103,7 @@ def test_verifiers_pod_is_admitted_only_with_its_security_context(cluster):
     (manifest,) = re.findall(r"```yaml\n(.*?)```", (SPECS / "guides/verifying/ci.md").read_text(), re.DOTALL)
     cluster.check("kubectl create --dry-run=server -f -", manifest)
     pod = yaml.safe_load(manifest)
-    del pod["spec"]["initContainers"][0]["securityContext"]
+    del pod["spec"]["containers"][0]["securityContext"]
     assert "violates PodSecurity" in cluster.run("kubectl create --dry-run=server -f -", json.dumps(pod)).stderr
 
 

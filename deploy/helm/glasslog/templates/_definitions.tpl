@@ -22,7 +22,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $_ = set $http "probe_bind" (print "0.0.0.0:" $ports.probes) }}
 {{- $_ = set $http "admin_bind" "unix:/run/glasslog/admin.sock" }}
 {{- if .Values.tokensSecret }}{{ $_ = set $http "named_tokens_file" "/etc/glasslog/tokens/tokens.toml" }}{{ end }}
-{{- $fixed := dict "data" "/var/lib/glasslog/node/data" "keys" "/run/glasslog/keys" "http" $http }}
+{{- $fixed := dict "data" "/var/lib/glasslog/node/data" "keys" "/var/lib/glasslog/keys" "http" $http }}
 {{- $_ = set $fixed "genesis" "/etc/glasslog/network/genesis" }}
 {{- $_ = set $fixed "network" (dict "listen" (print "0.0.0.0:" $ports.peers)) }}
 {{- $_ = set $fixed "explorer" (dict "copies" "/etc/glasslog/network/copies") }}

@@ -38,7 +38,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # A node needs a private folder of keys that it can write to, with subfolders. Copy the Secret into memory.
+        # Commands create and destroy keys, so the keys are kept on the volume. The Secret is copied only into a new one.
         - name: keys
           {{- include "glasslog.container" . | nindent 10 }}
           resources: {{ toJson .Values.resources }}
@@ -53,15 +53,18 @@ spec:
                 exit 2
               fi
               umask 077
-              mkdir -p /var/lib/glasslog/node /run/glasslog/keys
+              cd /var/lib/glasslog
+              mkdir -p node
+              [ ! -d keys ] || exit 0
               for file in /etc/glasslog/keys/*; do
-                copy=/run/glasslog/keys/`basename "$file" | sed 's|^\(epoch-[0-9]*\)\.|\1/|'`
+                copy=keys.new/`basename "$file" | sed 's|^\(epoch-[0-9]*\)\.|\1/|'`
                 mkdir -p "${copy%/*}"
                 cat "$file" >"$copy"
               done
+              sync -f keys.new
+              mv keys.new keys
           volumeMounts:
             - {name: keys, mountPath: /etc/glasslog/keys, readOnly: true}
-            - {name: private, mountPath: /run/glasslog}
             - {name: data, mountPath: /var/lib/glasslog}
       containers:
         - name: node
@@ -108,7 +111,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/glasslog/config, readOnly: true}
             - {name: network, mountPath: /etc/glasslog/network, readOnly: true}
-            - {name: data, mountPath: /var/lib/glasslog}  # readers write to LMDB's lock file
+            - {name: data, subPath: node, mountPath: /var/lib/glasslog/node}  # readers write to LMDB's lock file
         {{- end }}
       volumes:
         - {name: config, configMap: {name: {{ .Values.keysSecret }}-config}}
