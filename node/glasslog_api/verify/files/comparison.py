@@ -37,7 +37,7 @@ class Scope:
 
     weights_only: bool = False
     is_partial: bool = False
-    allowed_missing: Sequence[str] = ()
+    allowed_missing: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, allow_missing: OneOrMany | None, *, weights_only: bool, partial: bool) -> Scope:
@@ -45,7 +45,7 @@ class Scope:
         patterns = list_values(allow_missing)
         if "" in patterns:
             refuse("VERIFY-06", "--allow-missing is empty", "give a file's name or a pattern, such as 'tokenizer*'")
-        return cls(weights_only, partial or bool(patterns), patterns)
+        return cls(weights_only, partial or bool(patterns), tuple(patterns))
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from glasslog.claims.index.file_listing import LocalFiles
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.verdict.objections import Code, Level, Objection, incomplete_search
 from glasslog.claims.verdict.release_status import release_status
-from glasslog_api.verify.files.comparison import Match
+from glasslog_api.verify.files.comparison import Match, Scope
 from glasslog_api.verify.files.difference_causes import LINK_CODE
 from glasslog_api.verify.files.file_comparison import compare
 from glasslog_api.verify.files.model_files import ModelFiles
@@ -65,18 +65,56 @@ type Accepted = tuple[Candidate, AllowlistUsed | None]
 type Outcome = Accepted | VerificationError
 
 
+class _Download:
+    """The files under judgement. What does not depend on a rule is decided once, however many rules ask."""
+
+    def __init__(self, files: ModelFiles | None) -> None:
+        self._files = files
+        self._matches: dict[tuple[bytes, Scope], Match] = {}
+        self._objections: dict[tuple[Evidence, bytes, Scope], Sequence[Objection]] = {}
+
+    def compare(self, attested: Attested, evidence: Evidence, scope: Scope) -> Match:
+        """Return how the files match a release or a pin. Raises as ``compare``."""
+        if self._files is None:
+            return _assume_match(attested, evidence)
+        key = (attested.attestation.id, scope)
+        if key not in self._matches:
+            self._matches[key] = _compare(self._files, attested, evidence, scope)
+        return self._matches[key]
+
+    def list_objections(self, attested: Attested, evidence: Evidence, scope: Scope) -> Sequence[Objection]:
+        """Return what the log has against the files as this release or pin. Raises as ``compare``."""
+        key = (evidence, attested.attestation.id, scope)
+        if key not in self._objections:
+            match = self.compare(attested, evidence, scope)
+            local = LocalFiles(match.absent)
+            if self._files is not None and not match.differences:
+                local = self._files.describe(match.absent)
+            status = release_status(
+                evidence.claims,
+                attested.attestation,
+                evidence.author,
+                evidence.accepted | evidence.vetoers,
+                local,
+                releasers=evidence.releasers,
+            )
+            self._objections[key] = status.objections
+        return self._objections[key]
+
+
 def select_rule(find: Find, files: ModelFiles | None, request: Request, known: Sequence[Objection]) -> Outcome:
     """Return the candidate that the first possible rule allows, or else the failure of the nearest rule.
 
     Each rule is evaluated by itself, so that no rule can change what another one allows. Without ``files``, the
     verdict is the one that matching files would get. ``known`` are objections that do not come from the log.
     """
+    download = _Download(files)
     failures: list[VerificationError] = []
     for demands in request.alternatives:
         used = request.allowlist
         if used is not None:
             used = replace(used, rule=demands.rule.number, rule_title=demands.rule.title)
-        selected = _select_candidate(find, files, demands, known)
+        selected = _select_candidate(find, download, demands, known)
         if isinstance(selected, Candidate):
             return selected, used
         selected.allowlist = used
@@ -97,14 +135,14 @@ def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, boo
 
 
 def _select_candidate(
-    find: Find, files: ModelFiles | None, demands: Requirements, known: Sequence[Objection]
+    find: Find, download: _Download, demands: Requirements, known: Sequence[Objection]
 ) -> Candidate | VerificationError:
     """Return the first accepted release or pin by any of the authors, or else why there is none."""
     compared: list[Candidate] = []
     failures: list[VerificationError] = []
     for wanted in demands.wanted:
         try:
-            compared.append(_choose_by_author(find(wanted, demands), files, demands))
+            compared.append(_choose_by_author(find(wanted, demands), download, demands))
         except OperatingError as error:
             failures.append(as_verdict(error))
     compared = [each.add(known, demands) if each.is_accepted else each for each in compared]
@@ -149,30 +187,21 @@ def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list
     return checked
 
 
-def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Requirements) -> Candidate:
+def _choose_by_author(evidence: Evidence, download: _Download, demands: Requirements) -> Candidate:
     """Return one author's release or pin that passes every check, or else the closest one."""
     compared: list[Candidate] = []
     incomparable: OperatingError | None = None
     for attested in evidence.candidates:
         try:
-            match = _assume_match(attested, evidence) if files is None else _compare(files, attested, evidence, demands)
+            match = download.compare(attested, evidence, demands.scope)
         except OperatingError as error:
             if error.code != "VERIFY-08":
                 raise
             incomparable = incomparable or error  # such as a release that lists no files; another one may match
             continue
-        local = LocalFiles(match.absent) if files is None or match.differences else files.describe(match.absent)
-        status = release_status(
-            evidence.claims,
-            attested.attestation,
-            evidence.author,
-            evidence.accepted | evidence.vetoers,
-            local,
-            releasers=evidence.releasers,
-        )
+        found = list(download.list_objections(attested, evidence, demands.scope))
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
-        found = list(status.objections)
         if not evidence.is_complete:  # asked last, because any search above may have reached a limit
             found.append(incomplete_search())
         candidate = Candidate(evidence, attested, match, unmet).add(found, demands)
@@ -191,9 +220,9 @@ def _assume_match(attested: Attested, evidence: Evidence) -> Match:
     return Match([], absent=evidence.list_absent([file.name for file in attested.contents.files]))
 
 
-def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, demands: Requirements) -> Match:
+def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, scope: Scope) -> Match:
     """Compare the files. A Hub snapshot of another commit than the pinned one usually means that its branch moved."""
-    match = compare(files, attested, evidence.proof, demands.scope)
+    match = compare(files, attested, evidence.proof, scope)
     if not isinstance(attested, LoggedPin):
         return match
     from glasslog_api.verify.search.pin_search import explain_commit  # no offline verdict rests on the log reader

@@ -28,9 +28,9 @@ class Wanted(NamedTuple):
     is_pinner: bool
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Evidence:
-    """Attestations that are proved against one checkpoint.
+    """Attestations that are proved against one checkpoint. It is compared by identity, so that it can be a cache key.
 
     Attributes:
         claims: The attestations. Those of a log are searched for when they are needed, so the log must still be open.
