@@ -30,6 +30,7 @@ from glasslog_trials.testnet_runner import THIS
 _ENTRIES_EACH = 3  # an admission, a key set and a model
 _ADMISSION = Admission(status="active", quota=Quota(entries_per_day=1_000, bytes_per_day=4 << 20))
 _WEIGHTS = "model.safetensors"
+_ANY_AGE = 10**9  # seconds; the logs have a fixed date
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +55,11 @@ def measure_publishers(folder: Path, count: int, rounds: int, tell: Callable[[st
             tell(f"making the log in {home}")
             _make_log(home, count, has_publishers=author != AUTHOR)
         log = ("--log", home / "replica", "--policy", home / "policy", "--json")
+        model = (home / _WEIGHTS, "--weights-only", "--publisher", author)
         commands = {
             "audit --log-only": ("audit", "--log-only", *log),
             "audit": ("audit", *log),
-            "verify --log": ("verify", home / _WEIGHTS, "--weights-only", "--publisher", author, *log),
+            "verify --log": ("verify", *model, "--max-age", _ANY_AGE, *log),
         }
         # The logs have the same keys, so `verify` would take them for a fork if it remembered them in one place.
         state = {"XDG_STATE_HOME": str(home.absolute() / "state")}

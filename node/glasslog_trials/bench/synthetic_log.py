@@ -49,7 +49,8 @@ HEIGHT_ENTRIES = 1 << 13  # a loaded network finalizes a few thousand entries pe
 ENTRY_BYTES = 230  # the largest size at which a block still fits its maximum number of entries
 _JURISDICTIONS = ("DE", "FR", "JP", "BR")
 _PREFIX_BYTES_MAX = 32  # an entry's header before its statement, including the length
-_START = 1_800_000_000_000
+# 2026-12-01. It is in the past, because readers give no verdict from a log that is dated ahead.
+_START = 1_796_083_200_000
 _DIGEST_BYTES = 32
 _PREDICATE = "urn:glasslog:predicate:bench:v1"
 

@@ -79,7 +79,8 @@ def test_a_challenge_waits_for_each_entry_and_takes_the_first_beacon_values(
     assert (finding["predicate"]["outcome"], finding["predicate"]["grade"]) == ("linked", "evidence")
 
     stored = f"local://{Path.cwd()}/bucket/other.records"
-    run("attest", "dataset", "other.jsonl", "--source", "other", "--index", stored, *options)
+    secret = "--secret", "other.records.secret"
+    run("attest", "dataset", "other.jsonl", "--source", "other", "--index", stored, *secret, *options)
     ngrams = stored + find_index(Path()).suffix
     run("dataset", "overlap", "respond", "overlap.questions", "--index", ngrams, *given, "-o", "stored.answers")
     assert Path("stored.answers").read_bytes() == Path("overlap.answers").read_bytes()

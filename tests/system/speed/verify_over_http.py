@@ -17,6 +17,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from itertools import count, islice
@@ -28,6 +29,7 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
+from support import audit_ledger
 from support.approved_models import THIRD_LAB, cite, make_pin
 from support.audit_ledger import LAB, OTHER_LAB, make_author
 from support.flooded_logs import Victim, add_full_heights
@@ -70,6 +72,7 @@ def list_further_segments(statements, number):
 
 def make_log(attestations):
     """Return the log, the works of its first release, and the arguments that verify each of its models."""
+    audit_ledger.START = time.time_ns() // 10**6 - 3_600_000  # `verify` needs a recent checkpoint
     log = PublisherLog(authors=[make_author(name) for name in (LAB, OTHER_LAB, THIRD_LAB)])
     acme = log.admit("acme")
     victim = Victim(Path.cwd())
