@@ -73,14 +73,13 @@ from glasslog_host.advice import python_interface
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import write_atomically
 from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_host.native_extension import describe_native_extension
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
     from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker, IndexSummary
 
-_MANY_RECORDS, _MANY_BYTES = 100_000, 256 << 20  # from either on, Python alone takes several seconds longer
+
 _is_submitted_by_caller = ContextVar("is_submitted_by_caller", default=False)
 
 
@@ -579,8 +578,6 @@ def _note_reading(measured: DatasetMeasurement, remarks: Sequence[str], note: On
     checks = [f"{file.name}: {file.checked}" + (f" ({file.why})" if file.why else "") for file in measured.declared]
     for line in (*measured.notes, *remarks, *checks):
         note(line)
-    if measured.records >= _MANY_RECORDS or sum(file.size for file in measured.files) >= _MANY_BYTES:
-        note(f"the native extension, which hashes faster, is {describe_native_extension()}")
 
 
 def _finish_index(indexed: IndexedDataset, named_secret: Path | None, note: OnNote) -> None:

@@ -1,245 +1,271 @@
-"""Parse JSON and write it in canonical form: RFC 8785, but with exact 64-bit integers (specs/protocol/datasets.md, D3).
+"""Write columns of JSON values in canonical form and in normal form (specs/protocol/datasets.md, D3 and D15).
 
-Two serialisations of the same value are the same record. RFC 8785 would round long integers, so two records that differ
-only in a long identifier would collide.
+The canonical form is RFC 8785, but with exact 64-bit integers. RFC 8785 would round long integers, so two records that
+differ only in a long identifier would collide.
+
+This is the only writer of both forms; a single value is a column of one. A column is taken apart into *levels*: its
+values, then all that these contain, and so on. The values of a level are grouped by type, so that each group is written
+by a few calls into the standard library. The levels are then put together again, from the innermost outwards.
 """
 
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Callable, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from decimal import Decimal
-from math import isinf
+from functools import cached_property
+from itertools import batched, chain, compress, groupby, islice, repeat
 from operator import itemgetter
+from types import NoneType
+from typing import Any, NamedTuple
 
-DEPTH_MAX = 128
-ITEMS_MAX = 1_000_000
-LARGE_BYTES = 1 << 20  # a shorter text cannot exceed ITEMS_MAX
+from glasslog_artifacts.datasets.json_scalars import Compose, Json, TextColumn, add_quotes, write_numbers
 
-type Json = bool | int | float | str | Literal | list[Json] | dict[str, Json] | None
+_EMPTY_BYTES = 2  # in normal form, exactly "", [] and {} are this short
 
-
-class JsonError(ValueError):
-    """JSON that cannot be a record: ``code`` is the DATA error code, and ``at`` the position of the error."""
-
-    def __init__(self, code: str, fact: str, at: int = 0) -> None:
-        super().__init__(fact)
-        self.code = code
-        self.fact = fact
-        self.at = at
+type Outline = tuple[tuple[str, ...], tuple[type, ...]]  # an object's field names, and the types of their values
 
 
 @dataclass(frozen=True, slots=True)
-class Literal:
-    """A number's canonical text, for numbers that Python would format differently."""
+class Table:
+    """``size`` objects with the same fields, stored as one column for each field."""
 
-    text: str
+    columns: Mapping[str, Sequence[Json]]
+    size: int
 
+    def __len__(self) -> int:
+        return self.size
 
-def canonicalize(data: bytes) -> bytes:
-    """Return the canonical bytes of a JSON text.
-
-    Raises:
-        JsonError: DATA-14 not JSON, a duplicate field or a lone surrogate; DATA-15 a number that would change; DATA-16
-            too deep or too many items; DATA-17 not UTF-8.
-    """
-    return write(parse(data))
+    def __iter__(self) -> Iterator[Json]:
+        rows = zip(*self.columns.values(), strict=True) if self.columns else repeat((), self.size)
+        return (dict(zip(self.columns, row, strict=True)) for row in rows)
 
 
-def parse(data: bytes) -> Json:
-    """Parse a JSON text into a value that ``write`` accepts; raises as ``canonicalize``."""
-    try:
-        text = data.decode()
-    except UnicodeDecodeError as error:
-        raise JsonError("DATA-17", f"is not UTF-8 at byte {error.start}") from None
-    if len(data) > LARGE_BYTES:
-        _check_items(text, 0, len(text))
-    try:
-        value: Json = _DECODER.decode(text)
-    except (json.JSONDecodeError, RecursionError) as error:
-        raise _explain(error, where=True) from None
-    if len(text) > 2 * DEPTH_MAX:
-        _check_depth(value, 0)
-    return value
+class JsonColumn:
+    """A column of JSON values. Its methods raise JsonError: DATA-14 a lone surrogate, DATA-15 NaN or an infinity."""
 
+    def __init__(self, values: Sequence[Json] | Table) -> None:
+        self.values = values
 
-def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
-    """Parse many texts faster than ``parse``; return None if any is large, invalid or padded with white space."""
-    if max(map(len, texts), default=LARGE_BYTES) >= LARGE_BYTES:
-        return None
-    try:
-        decoded = [*map(bytes.decode, texts)]
-        values, ends = zip(*map(_DECODER.raw_decode, decoded), strict=True)
-        for value, end in zip(values, ends, strict=True):
-            if end > 2 * DEPTH_MAX:
-                _check_depth(value, 0)
-    except ValueError, RecursionError:
-        return None
-    return values if ends == tuple(map(len, decoded)) else None
+    @cached_property
+    def _levels(self) -> list[_Level]:
+        levels = [_Level(self.values)]
+        while levels[-1].contained:
+            levels.append(_Level(levels[-1].contained))
+        return levels
 
+    def write(self, *, bare_texts: bool = False) -> list[bytes]:
+        """Return the canonical JSON of each value. With ``bare_texts``, a value that is a text is only its UTF-8."""
+        contained = list[bytes]()
+        for level in reversed(self._levels[1:]):
+            contained = level.write(contained, bare_texts=False)
+        return self._levels[0].write(contained, bare_texts=bare_texts)
 
-def parse_next(text: str, at: int) -> tuple[Json, int]:
-    """Parse the JSON value at position ``at`` and return it with its end; raises as ``parse``."""
-    try:
-        value, end = _DECODER.raw_decode(text, at)
-    except (json.JSONDecodeError, RecursionError) as error:
-        raise _explain(error, where=False) from None
-    if end - at > LARGE_BYTES:
-        _check_items(text, at, end)
-    if end - at > DEPTH_MAX:
-        _check_depth(value, 0)
-    return value, end
+    def write_normal(self, compose: Compose) -> list[bytes]:
+        """Return the canonical JSON of each value's normal form."""
+        contained = list[bytes]()
+        for level in reversed(self._levels):
+            contained = level.write_normal(contained, compose)
+        return contained
 
+    def list_outlines(self) -> Iterator[Outline]:
+        """Yield the distinct outlines of the values that are objects."""
+        level = self._levels[0]
+        types = map(type, islice(level.contained, sum(level.lengths), None))
+        for group in level.groups:
+            for row in set(_take_rows(types, group)):
+                yield group.names, row
 
-def _check_items(text: str, start: int, end: int) -> None:
-    if sum(text.count(character, start, end) for character in ",[{") > ITEMS_MAX:
-        raise JsonError("DATA-16", f"holds more than {ITEMS_MAX} items")
-
-
-def _explain(error: json.JSONDecodeError | RecursionError, *, where: bool) -> JsonError:
-    if isinstance(error, RecursionError):
-        return JsonError("DATA-16", f"is nested deeper than {DEPTH_MAX}")
-    place = f" at character {error.pos}" if where else ""
-    return JsonError("DATA-14", f"is not JSON: {error.msg.lower()}{place}", error.pos)
+    def list_types(self) -> set[type]:
+        """Return the types of the values."""
+        return {kind for kind, _ in self._levels[0].runs}
 
 
 def write(value: Json) -> bytes:
-    """Return the canonical bytes of a value whose objects come from ``parse`` or ``order_members``.
+    """Return the canonical JSON of one value; raises as ``JsonColumn``."""
+    return JsonColumn([value]).write()[0]
 
-    Raises:
-        JsonError: DATA-14 a lone surrogate; DATA-15 a number that JSON cannot express.
+
+def load(canonical: bytes) -> Json:
+    """Return the value of canonical JSON that was written here, and so needs no checks. Its fields are in order."""
+    value: Json = json.loads(canonical.decode())
+    return value
+
+
+def rank_name(name: str) -> bytes:
+    """Return the key by which RFC 8785 sorts a field name: its UTF-16 code units."""
+    return name.encode("utf-16-be", "surrogatepass")
+
+
+class _Group(NamedTuple):
+    """The objects of a level that have the same names in the same order, and their places among the level's objects."""
+
+    names: tuple[str, ...]
+    places: Sequence[int]
+
+
+class _Level:
+    """The values at one depth of a column, grouped by type.
+
+    ``runs`` gives their order, as types and counts. ``contained`` are the values of the next level: first the items of
+    all lists, whose ``lengths`` are kept, and then the values of each of the ``groups`` of objects, field by field.
     """
-    try:
-        try:
-            text = "".join(_encode_in_parts(value, 0))
-        except TypeError:  # the value contains a Literal
-            text = _write(value)
-        return text.encode()
-    except UnicodeEncodeError:
-        raise JsonError("DATA-14", "holds half of a surrogate pair") from None
+
+    def __init__(self, values: Sequence[Json] | Table) -> None:
+        self._by_type = defaultdict[type, list[Any]](list)
+        self.runs = list[tuple[type, int]]()
+        self.groups = list[_Group]()
+        self.lengths = list[int]()
+        self.contained = list[Json]()
+        if not isinstance(values, Table):
+            self._take_apart(values)
+        elif values.size:
+            self.runs.append((dict, values.size))
+            self.groups.append(_Group(tuple(values.columns), range(values.size)))
+            self.contained += chain.from_iterable(values.columns.values())
+
+    def _take_apart(self, values: Sequence[Json]) -> None:
+        for kind, run in groupby(values, type):
+            same_type = self._by_type[kind]
+            before = len(same_type)
+            same_type += run
+            self.runs.append((kind, len(same_type) - before))
+        self.lengths += map(len, self._by_type[list])
+        self.contained += chain.from_iterable(self._by_type[list])
+        objects = self._by_type[dict]
+        for names, places in _find_places(list(map(tuple, objects))).items():
+            self.groups.append(_Group(names, places))
+            rows = map(dict.values, map(objects.__getitem__, places))
+            self.contained += chain.from_iterable(zip(*rows, strict=True))
+
+    @cached_property
+    def _texts(self) -> TextColumn:
+        return TextColumn(self._by_type[str])
+
+    @cached_property
+    def _scalars(self) -> dict[type, list[bytes]]:
+        """The canonical JSON of the numbers and Booleans."""
+        return {
+            int: write_numbers(self._by_type[int]),
+            float: write_numbers(self._by_type[float]),
+            bool: [b"true" if flag else b"false" for flag in self._by_type[bool]],
+        }
+
+    @cached_property
+    def _names(self) -> list[str]:
+        """The distinct field names of all objects."""
+        return list(set(chain.from_iterable(group.names for group in self.groups)))
+
+    def write(self, contained: list[bytes], *, bare_texts: bool) -> list[bytes]:
+        """Return the canonical JSON of each value, given that of the contained values."""
+        written: dict[type, Iterable[bytes]] = {**self._scalars, NoneType: repeat(b"null")}
+        if self._by_type[str]:
+            written[str] = self._texts.encoded if bare_texts else self._texts.write()
+        inner = iter(contained)
+        written[list] = self._write_lists(inner)
+        if self.groups:
+            writer = _ObjectWriter(self._names)
+            objects = [writer.write(group.names, _take_rows(inner, group)) for group in self.groups]
+            written[dict] = _restore_order([group.places for group in self.groups], objects)
+        return self._interleave(written)
+
+    def write_normal(self, contained: list[bytes], compose: Compose) -> list[bytes]:
+        """Return the normal form of each value, given that of the contained values."""
+        written: dict[type, Iterable[bytes]] = {kind: add_quotes(texts) for kind, texts in self._scalars.items()}
+        written[NoneType] = repeat(b'""')
+        if self._by_type[str]:
+            written[str] = self._texts.write_normal(compose)
+        inner = iter(contained)
+        written[list] = self._write_lists(inner)
+        if self.groups:
+            writer = _NormalObjectWriter(self._names, compose)
+            objects = [writer.write(group, inner) for group in self.groups]
+            written[dict] = _restore_order([group.places for group in self.groups], objects)
+        return self._interleave(written)
+
+    def _write_lists(self, inner: Iterator[bytes]) -> list[bytes]:
+        return [b"[%b]" % b",".join(islice(inner, length)) for length in self.lengths]
+
+    def _interleave(self, written: Mapping[type, Iterable[bytes]]) -> list[bytes]:
+        """Put the written values of all types back into the order of the level."""
+        remaining = {kind: iter(texts) for kind, texts in written.items()}
+        ordered = list[bytes]()
+        for kind, length in self.runs:
+            ordered += islice(remaining[kind], length)
+        return ordered
 
 
-def plain_float(number: float) -> int | float | Literal:
-    """Convert a finite float to a value that is written as RFC 8785 requires."""
-    if 1e-4 <= abs(number) < 1e16 or not number:  # where Python writes no exponent
-        return int(repr(number)[:-2]) if number.is_integer() else number
-    return Literal(_format(repr(number)))
+class _ObjectWriter:
+    """A writer of objects that have any of some field names, and whose values are already written."""
+
+    def __init__(self, names: list[str]) -> None:
+        quoted = TextColumn(names).write()
+        self._templates = {name: text.replace(b"%", b"%%") + b":%b" for name, text in zip(names, quoted, strict=True)}
+
+    def write(self, names: Sequence[str], rows: Iterable[tuple[bytes, ...]]) -> list[bytes]:
+        """Return an object for each row, which has a value for each name."""
+        ranks = list(map(rank_name, names))
+        order = sorted(range(len(names)), key=ranks.__getitem__)
+        template = b"{%b}" % b",".join([self._templates[names[at]] for at in order])
+        if len(order) > 1:
+            rows = map(itemgetter(*order), rows)
+        return [template % row for row in rows]
 
 
-def plain_integer(number: int) -> int:
-    """Return the integer unchanged; raises JsonError DATA-15 if it needs more than 64 bits."""
-    if not -(1 << 63) <= number < 1 << 64:
-        raise JsonError("DATA-15", f"holds the integer {str(number)[:24]}, which does not fit in 64 bits")
-    return number
+class _NormalObjectWriter:
+    """A writer of objects in normal form: without empty fields, and with normalised names if those stay distinct."""
+
+    def __init__(self, names: list[str], compose: Compose) -> None:
+        listed = b"[%b]" % b",".join(TextColumn(names).write_normal(compose))
+        self._normal_names: dict[str, str] = dict(zip(names, json.loads(listed), strict=True))
+        self._writer = _ObjectWriter(list({*names, *self._normal_names.values()}))
+
+    def write(self, group: _Group, inner: Iterator[bytes]) -> list[bytes]:
+        """Return the objects of a group, whose values are the next of ``inner``."""
+        values = list(islice(inner, len(group.names) * len(group.places)))
+        rows = _take_rows(iter(values), group)
+        if all(map(_EMPTY_BYTES.__lt__, map(len, values))):
+            return self._write_filled(group.names, rows)
+        # Objects that have the same empty fields are written together.
+        are_filled = map(_EMPTY_BYTES.__lt__, map(len, values))
+        places_by_pattern = _find_places(list(_take_rows(are_filled, group)))
+        all_rows = list(rows)
+        objects = list[list[bytes]]()
+        for pattern, places in places_by_pattern.items():
+            filled_rows = (tuple(compress(all_rows[at], pattern)) for at in places)
+            objects.append(self._write_filled(list(compress(group.names, pattern)), filled_rows))
+        return _restore_order(places_by_pattern.values(), objects)
+
+    def _write_filled(self, names: Sequence[str], rows: Iterable[tuple[bytes, ...]]) -> list[bytes]:
+        normal_names = [self._normal_names[name] for name in names]
+        if len(set(normal_names)) < len(names):
+            return self._writer.write(names, rows)
+        return self._writer.write(normal_names, rows)
 
 
-def _format(text: str) -> str:
-    """Format a float's shortest digits as ECMAScript does (ECMA-262, Number::toString)."""
-    sign, digits_of, exponent = Decimal(text).as_tuple()
-    digits = "".join(map(str, digits_of)).rstrip("0")
-    point = len(digits_of) + int(exponent)  # the value is 0.digits times ten to this
-    minus = "-" if sign else ""
-    if len(digits) <= point <= 21:
-        return minus + digits.ljust(point, "0")
-    if 0 < point <= 21:
-        return f"{minus}{digits[:point]}.{digits[point:]}"
-    if -6 < point <= 0:
-        return f"{minus}0.{'0' * -point}{digits}"
-    fraction = f".{digits[1:]}" if len(digits) > 1 else ""
-    return f"{minus}{digits[0]}{fraction}e{point - 1:+d}"
+def _take_rows[T](values: Iterator[T], group: _Group) -> Iterator[tuple[T, ...]]:
+    """Take a group's values, which come field by field, and return them object by object."""
+    size = len(group.places)
+    if not group.names:
+        return repeat((), size)
+    columns = islice(batched(values, size, strict=True), len(group.names))
+    return zip(*columns, strict=True)
 
 
-_NESTING = (dict, list)
-_NESTING_TYPES = frozenset(_NESTING)
+def _find_places[Key: Hashable](keys: list[Key]) -> Mapping[Key, Sequence[int]]:
+    """Return the indexes at which each distinct key occurs."""
+    places = defaultdict[Key, list[int]](list)
+    for at, key in enumerate(keys):
+        places[key].append(at)
+    return places
 
 
-def _check_depth(value: Json, depth: int) -> None:
-    if isinstance(value, _NESTING):
-        if depth >= DEPTH_MAX:
-            raise JsonError("DATA-16", f"is nested deeper than {DEPTH_MAX}")
-        items = value.values() if isinstance(value, dict) else value
-        if not _NESTING_TYPES.isdisjoint(map(type, items)):
-            for item in items:
-                _check_depth(item, depth + 1)
-
-
-_BEYOND = re.compile("[\U00010000-\U0010ffff]")  # with these, UTF-16 order can differ from code point order
-_NAME = itemgetter(0)
-
-
-def order_members(pairs: Iterable[tuple[str, Json]]) -> dict[str, Json]:
-    """Return an object with its fields in RFC 8785 order, by UTF-16 code units.
-
-    Raises:
-        JsonError: DATA-14 a duplicate field.
-    """
-    listed = list(pairs)
-    members = dict(sorted(listed, key=_NAME))
-    if len(members) != len(listed):
-        seen = set[str]()
-        for name, _ in listed:
-            if name in seen:
-                raise JsonError("DATA-14", f"has the field {ascii(name)[:60]} twice")
-            seen.add(name)
-    names = "".join(members)
-    if not names.isascii() and _BEYOND.search(names):
-        return dict(sorted(listed, key=lambda pair: pair[0].encode("utf-16-be", "surrogatepass")))
-    return members
-
-
-def _read_integer(text: str) -> int | Literal:
-    if len(text) < 16:
-        return int(text)
-    number = int(text) if len(text) < 40 else 1 << 100
-    if not -(1 << 63) <= number < 1 << 64:
-        if abs(number) < 1 << 70 and _format(repr(float(number))) == text:
-            return Literal(text)  # the canonical text of a double: ``parse`` must accept whatever ``write`` produces
-        raise JsonError("DATA-15", f"holds the integer {text[:24]}, which does not fit in 64 bits")
-    return number
-
-
-def _read_float(text: str) -> int | float | Literal:
-    number = float(text)
-    if isinf(number) or (not number and text.lower().partition("e")[0].strip("-0.")):
-        raise JsonError("DATA-15", f"holds the number {text[:24]}, which is outside the range of a double")
-    return plain_float(number)
-
-
-def _refuse_constant(word: str) -> Json:
-    raise JsonError("DATA-15", f"holds {word}, which is not valid JSON")
-
-
-_DECODER = json.JSONDecoder(
-    object_pairs_hook=order_members, parse_float=_read_float, parse_int=_read_integer, parse_constant=_refuse_constant
-)
-
-
-_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False, check_circular=False)
-_encode = _ENCODER.encode
-
-
-def _make_encoder() -> Callable[[Json, int], Iterable[str]]:
-    """Build the C encoder once. ``JSONEncoder`` builds it for each value, which doubles the cost of a short value."""
-    try:
-        encoder: Callable[[Json, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
-            None, _ENCODER.default, json.encoder.encode_basestring, None, ":", ",", False, False, False
-        )
-    except KeyError, TypeError:  # it is undocumented
-        return lambda value, _: [_encode(value)]
-    return encoder
-
-
-_encode_in_parts = _make_encoder()
-
-
-def _write(value: Json) -> str:
-    """Encode a value that contains ``Literal`` numbers."""
-    if isinstance(value, Literal):
-        return value.text
-    if isinstance(value, dict):
-        return "{" + ",".join(f"{_encode(name)}:{_write(item)}" for name, item in value.items()) + "}"
-    if isinstance(value, list):
-        return f"[{','.join(map(_write, value))}]"
-    return _encode(value)
+def _restore_order(places: Collection[Sequence[int]], groups: Sequence[list[bytes]]) -> list[bytes]:
+    """Merge groups of values into one list, given the index of each value in that list."""
+    if len(groups) == 1:
+        return groups[0]
+    merged = [b""] * sum(map(len, groups))
+    for at, value in zip(chain.from_iterable(places), chain.from_iterable(groups), strict=True):
+        merged[at] = value
+    return merged

@@ -3,31 +3,25 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from itertools import pairwise
 from typing import TYPE_CHECKING, Protocol
 
 from glasslog.records import Blinding
-from glasslog.records.unicode import is_newer
-from glasslog_artifacts.datasets.canonical_json import JsonError
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.options import ReadOptions
-from glasslog_artifacts.datasets.record_digests import Record, blind_digests, digest_normal
+from glasslog_artifacts.datasets.record_digests import Record, RecordColumn, blind_digests
 from glasslog_artifacts.datasets.record_schema import ShapeCollector
 from glasslog_artifacts.datasets.software_versions import describe_software
 from glasslog_host.errors import OperatingError
-from glasslog_host.native_extension import has_native_extension
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog_artifacts.datasets.ngrams.record_texts import SequenceKeying, SequenceKeys
-    from glasslog_kernel.table_options_and_results import KeyedRows, Wanted
 
 
 _SECRET = b"glasslog/partial-index/v1\0"
-type Source = int | str | None  # a column index, or a constant that all rows have
-type Members = Mapping[str, Source]  # in canonical order
 
 FILE_OPENING_BYTES = 4 << 10  # opening a file costs as much as digesting this many bytes
 
@@ -68,7 +62,7 @@ class RecordDigests:
     exact: bytes
     normal: bytes  # empty if normal forms are off
     shapes: ShapeCollector
-    sequences: SequenceKeys | None = None  # set exactly if ``DigestOptions.sequences`` is
+    sequences: SequenceKeys | None = None  # set if ``DigestOptions.sequences`` is, unless there is no record
 
 
 class Chunk(Protocol):
@@ -79,7 +73,7 @@ class Chunk(Protocol):
         ...
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys (digests), with the same results and errors as ``key_records``."""
+        """Return the records' keys (digests); raises as ``records`` and ``key_columns``."""
         ...
 
 
@@ -88,52 +82,54 @@ class ParsedChunk:
     """A chunk of already parsed records from the file ``name``."""
 
     name: str
-    read: list[Record]
+    column: RecordColumn
 
     def records(self, limit: int | None = None) -> list[Record]:
         """Return the records."""
-        return self.read[:limit]
+        return self.column.list_records()[:limit]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
         """Return the records' keys (digests)."""
-        return key_records(self.name, self.read, keying)
+        return key_columns(self.name, [self.column], keying)
 
 
-def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> RecordDigests:
-    """Compute the keys of records from the file ``name``, in Python.
+def key_columns(name: str, columns: Iterable[RecordColumn], keying: DigestOptions) -> RecordDigests:
+    """Compute the keys of consecutive records from the file ``name``.
 
     Raises:
         OperatingError: DATA-27 a record has none of the fields chosen for normal forms.
     """
-    exact, normal, shapes = [record.digest for record in records], list[bytes](), ShapeCollector()
-    shapes.add(records)
+    remaining = iter(columns)
+    try:
+        return join_digests([_key_column(column, keying) for column in remaining])
+    except JsonError as error:
+        for _ in remaining:
+            pass  # a record that cannot be read is reported first, wherever the chunk is cut into columns
+        raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
+
+
+def _key_column(column: RecordColumn, keying: DigestOptions) -> RecordDigests:
+    exact = blind_digests(column.digests, keying.blinding)
+    normal = b""
     if keying.normal:
-        try:
-            normal = [digest_normal(record.meaning, keying.normal_fields) for record in records]
-        except JsonError as error:
-            raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
-    sequences = None if keying.sequences is None else keying.sequences.key_records(records)
-    exact_keys, normal_keys = (blind_digests(digests, keying.blinding) for digests in (exact, normal))
-    return RecordDigests(exact_keys, normal_keys, shapes, sequences)
+        normal = blind_digests(column.digest_normal_forms(keying.normal_fields), keying.blinding)
+    shapes = ShapeCollector()
+    shapes.add(column)
+    sequences = None
+    if keying.sequences is not None:
+        sequences = keying.sequences.key_records(column.list_records())
+    return RecordDigests(exact, normal, shapes, sequences)
+
+
+def list_records(columns: Iterable[RecordColumn]) -> list[Record]:
+    """Return the records of consecutive columns one by one."""
+    return [record for column in columns for record in column.list_records()]
 
 
 def join_digests(parts: Sequence[RecordDigests]) -> RecordDigests:
     """Concatenate the digests of consecutive chunks."""
     exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
     return RecordDigests(exact, normal, _join_shapes(parts), _join_sequences(parts))
-
-
-def insert_digests(keyed: RecordDigests, places: Sequence[int], more: RecordDigests) -> RecordDigests:
-    """Insert the record keys of ``more`` into ``keyed`` at the indexes ``places``, and append its n-grams."""
-
-    def insert(keys: bytes, others: bytes) -> bytes:
-        between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
-        return (
-            b"".join(segment + others[32 * at : 32 * at + 32] for at, segment in enumerate(between)) if others else keys
-        )
-
-    exact, normal = insert(keyed.exact, more.exact), insert(keyed.normal, more.normal)
-    return RecordDigests(exact, normal, _join_shapes([keyed, more]), _join_sequences([keyed, more]))
 
 
 def _join_shapes(parts: Sequence[RecordDigests]) -> ShapeCollector:
@@ -151,32 +147,3 @@ def _join_sequences(parts: Sequence[RecordDigests]) -> SequenceKeys | None:
     keys = b"".join(part.keys for part in found)
     seen, without_text = sum(part.seen for part in found), sum(part.without_text for part in found)
     return SequenceKeys(keys, seen, without_text, sum(part.urls for part in found))
-
-
-def make_native_request(keying: DigestOptions, members: Members, meant: Members, field: str | None) -> Wanted | None:
-    """Build the native extension's request to digest table rows; None if it is unavailable or would skip them all.
-
-    ``members`` are the fields of a record, unless ``field`` selects just one. ``meant`` are those of its normal form.
-    """
-    if not has_native_extension():
-        return None
-    from glasslog_kernel.table_options_and_results import Wanted
-
-    fields = keying.normal_fields if keying.normal else ()
-    chosen = {name: source for name, source in meant.items() if not fields or name in fields}
-    if fields and (field is not None or not chosen):
-        return None
-    secret = b"" if keying.blinding is None else keying.blinding.secret
-    record, meaning = members if field is None else members[field], chosen[fields[0]] if len(fields) == 1 else chosen
-    return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning, is_newer)
-
-
-def merge_native_rows(
-    name: str, native: KeyedRows, keying: DigestOptions, read: Callable[[int], Record]
-) -> RecordDigests:
-    """Merge the native extension's keys with those of the rows that it skipped, which ``read`` returns by number."""
-    shapes = ShapeCollector()
-    shapes.add(map(read, native.examples))
-    sequences = None if keying.sequences is None else keying.sequences.key_packed(native.texts, native.without_text)
-    left = key_records(name, [*map(read, native.left)], keying)
-    return insert_digests(RecordDigests(native.exact, native.normal, shapes, sequences), [*native.left.values()], left)

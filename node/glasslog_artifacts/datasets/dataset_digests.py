@@ -265,7 +265,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
         kept.check_size(sum(find_sizes(planned)))
     opened = _open_pass(job, planned, execution, on_records, None if last is None else last.list_sizes(planned))
     with opened as reader, open_work_folder(index, job, planned, execution.report) as work:
-        keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
+        keys_root = reader.machine.processes.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
         found = _read(reader, work, execution, on_read)
         _require_records(path, options, found)
         declared = _check_declared(croissant, found.files, found.md5)

@@ -1,47 +1,38 @@
-"""Build records from JSON values, bytes and samples, and compute their exact and normal-form digests (D2, D15).
+"""Build columns of records from JSON values, bytes and samples, and compute their digests (D2, D15).
 
 A normal form survives re-saving by another program. Records have the same normal form if they differ only in Unicode
 composition, white space, the spelling of numbers or booleans, column order, or empty fields.
 
-
+A single record is a column of one, so a proof and the index that it is made from get their digests from the same code.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
-from itertools import islice
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from glasslog.detection.overlap.ngrams import read_text
 from glasslog.records import Blinding, record_digest, sample_content, start_record, unicode
-from glasslog_artifacts.datasets.canonical_json import Json, JsonError, Literal, order_members, plain_float, write
+from glasslog_artifacts.datasets.canonical_json import JsonColumn, Table, load
+from glasslog_artifacts.datasets.json_scalars import Compose, Json, JsonError
 from glasslog_host.errors import OperatingError
-from glasslog_host.native_extension import has_native_extension
 from glasslog_host.text_files import quote
 
 RECORD_BYTES_MAX = 16 << 20  # of a record that must be parsed whole
 TEXT_BYTES_MAX = 1 << 20  # of a file, archive member or line that is treated as text
+COLUMN_RECORDS = 1_024  # enough to spread a column's fixed costs, and few enough to stay in the processor's cache
 _HEAD_BYTES = 4_096
-_LISTED = 512  # records per batch; each may be large
 
 type Meaning = Json | bytes  # the input of a normal form; for content that is not text, its digest
 NORMAL_FORM = 1
-
-_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
-_NUMBER_CHARACTERS_MAX = 40
-_FLAGS = {"true", "false"}
-_FIRST = frozenset("-0123456789tTfF")  # the first characters of numbers and booleans
-
-type _Compose = Callable[[str], str]
 
 
 class Record(NamedTuple):
     """A dataset record: its exact digest, the digest's ``kind`` (D2), and ``meaning``, the input of its normal form.
 
     ``row`` is the stored value, if that differs from ``meaning``. ``content`` holds a sample's parts, or, if texts were
-    requested, the bytes of a text that ``meaning`` does not contain.
+    requested, the bytes of a text that ``meaning`` does not contain. A JSON record's fields are in canonical order.
     """
 
     digest: bytes
@@ -51,32 +42,122 @@ class Record(NamedTuple):
     content: bytes | Mapping[str, Record] | None = None
 
 
-def in_lists(records: Iterator[Record]) -> Iterator[list[Record]]:
-    """Group records into batches, which are cheaper to process."""
-    return iter(lambda: list(islice(records, _LISTED)), [])
+@dataclass(frozen=True, slots=True)
+class RecordColumn:
+    """Consecutive records, stored column by column.
+
+    ``rows`` are their stored values, and ``meanings`` the inputs of their normal forms; often both are one object.
+    Content that is not text is null in both. ``built`` has the records that already exist as a ``Record``, by index,
+    and always has samples and content that is not text. ``contents`` has the bytes that the other digests cover.
+    """
+
+    digests: Sequence[bytes]
+    kinds: Sequence[str]
+    rows: JsonColumn
+    meanings: JsonColumn
+    contents: Sequence[bytes] = ()
+    built: Mapping[int, Record] = field(default_factory=dict[int, Record])
+
+    def list_records(self) -> list[Record]:
+        """Return the records one by one."""
+        if len(self.built) == len(self.digests):
+            return list(self.built.values())
+        meanings = self.contents
+        if self.meanings is not self.rows:
+            meanings = self.meanings.write()
+        records = list[Record]()
+        for at, (digest, kind, meaning) in enumerate(zip(self.digests, self.kinds, self.meanings.values, strict=True)):
+            if at in self.built:
+                records.append(self.built[at])
+            elif kind == "bytes":
+                records.append(Record(digest, kind, meaning))
+            elif meanings[at] == self.contents[at]:
+                records.append(Record(digest, kind, load(meanings[at])))
+            else:
+                records.append(Record(digest, kind, load(meanings[at]), load(self.contents[at])))
+        return records
+
+    def digest_normal_forms(self, fields: tuple[str, ...], compose: Compose = unicode.compose) -> list[bytes]:
+        """Return the digest of each record's normal form, restricted to ``fields`` if any are given.
+
+        Raises:
+            JsonError: DATA-27 a record has none of the fields.
+        """
+        binary = {at: record.meaning for at, record in self.built.items() if isinstance(record.meaning, bytes)}
+        meanings = self.meanings
+        if fields:
+            chosen = [None if at in binary else _choose(value, fields) for at, value in enumerate(meanings.values)]
+            meanings = JsonColumn(chosen)
+        forms = meanings.write_normal(compose)
+        for at, digest in binary.items():
+            forms[at] = b"\x00" + digest  # no JSON text begins with NUL
+        return _digest_all(["normal"] * len(forms), forms)
 
 
-def read_value(value: Json, kind: str = "json", *, meaning: Meaning | None = None) -> Record:
-    """Convert a JSON value to a record; ``meaning`` replaces the value when the record is normalised.
+def _choose(value: Json, fields: tuple[str, ...]) -> Json:
+    """Return an object's chosen fields. A single one stands alone, so its text is found whatever the others hold."""
+    if not isinstance(value, dict) or value.keys().isdisjoint(fields):
+        raise JsonError("DATA-27", f"has no field {ascii(', '.join(fields))[:60]}")
+    if len(fields) == 1:
+        return value[fields[0]]
+    return {name: value[name] for name in fields if name in value}
+
+
+def _digest_all(kinds: Iterable[str], contents: Iterable[bytes]) -> list[bytes]:
+    return list(map(record_digest, kinds, contents, strict=True))
+
+
+def read_values(
+    values: Sequence[Json] | Table,
+    kinds: Sequence[str] | None = None,
+    *,
+    meanings: Sequence[Json] | Table | None = None,
+    is_field: bool = False,
+) -> RecordColumn:
+    """Convert JSON values to records, by default of the kind ``json``. ``meanings`` replace them in normal forms.
+
+    If the values are one field of some rows (``is_field``), each text is a ``bytes`` record of its UTF-8.
 
     Raises:
-        JsonError: as ``write``; DATA-16 it is longer than 16 MiB.
+        JsonError: as ``JsonColumn``; DATA-16 a value's JSON is longer than 16 MiB.
     """
-    data = write(value)
-    if len(data) > RECORD_BYTES_MAX:
-        raise JsonError("DATA-16", f"has {len(data)} bytes, at most {RECORD_BYTES_MAX} allowed")
-    digest = record_digest(kind, data)
-    return Record(digest, kind, value) if meaning is None else Record(digest, kind, meaning, value)
+    rows = JsonColumn(values)
+    contents = rows.write(bare_texts=is_field)
+    if kinds is None:
+        kinds = ["json"] * len(values)
+    if is_field:
+        kinds = ["bytes" if isinstance(value, str) else kind for value, kind in zip(values, kinds, strict=True)]
+    for size, kind in zip(map(len, contents), kinds, strict=True):
+        if size > RECORD_BYTES_MAX and kind != "bytes":
+            raise JsonError("DATA-16", f"has {size} bytes, at most {RECORD_BYTES_MAX} allowed")
+    meant = rows if meanings is None else JsonColumn(meanings)
+    return RecordColumn(_digest_all(kinds, contents), kinds, rows, meant, contents)
 
 
-def read_field(value: Json, *, meaning: Meaning | None = None) -> Record:
-    """Convert one field to a record: a string as UTF-8, anything else as canonical JSON; raises as ``write``."""
-    if not isinstance(value, str):
-        return read_value(value, meaning=meaning)
-    try:
-        return Record(record_digest("bytes", value.encode()), "bytes", value if meaning is None else meaning)
-    except UnicodeEncodeError:
-        raise JsonError("DATA-14", "holds half of a surrogate pair") from None
+def read_contents(contents: Sequence[bytes], *, texts: bool) -> RecordColumn:
+    """Convert lines or small files of at most 16 MiB to records; ``texts`` is as in ``read_bytes``."""
+    kinds = ["bytes"] * len(contents)
+    digests = _digest_all(kinds, contents)
+    decoded = list(map(_decode_text, contents))
+    binary = {
+        at: _build_binary(digests[at], contents[at], texts=texts) for at, text in enumerate(decoded) if text is None
+    }
+    column = JsonColumn(decoded)
+    return RecordColumn(digests, kinds, column, column, contents, binary)
+
+
+def gather_records(records: Sequence[Record]) -> RecordColumn:
+    """Return the column of some records."""
+    meanings = [None if isinstance(record.meaning, bytes) else record.meaning for record in records]
+    rows = [meaning if record.row is None else record.row for record, meaning in zip(records, meanings, strict=True)]
+    digests = [record.digest for record in records]
+    kinds = [record.kind for record in records]
+    return RecordColumn(digests, kinds, JsonColumn(rows), JsonColumn(meanings), built=dict(enumerate(records)))
+
+
+def read_value(value: Json, kind: str = "json") -> Record:
+    """Convert one JSON value to a record; raises as ``read_values``."""
+    return read_values([value], [kind]).list_records()[0]
 
 
 def read_bytes(chunks: Iterable[bytes], *, texts: bool = False) -> Record:
@@ -100,13 +181,25 @@ def read_bytes(chunks: Iterable[bytes], *, texts: bool = False) -> Record:
     if begins_as_text:
         raise JsonError("OVERLAP-06", f"is one text of {size} bytes, at most {RECORD_BYTES_MAX} allowed")
     digest, content = state.digest(), b"".join(kept)
-    try:
-        text = "\0" if size > TEXT_BYTES_MAX else content.decode()
-    except UnicodeDecodeError:
-        text = "\0"
-    if "\0" not in text:
+    if size <= most and (text := _decode_text(content)) is not None:
         return Record(digest, "bytes", text)
-    return Record(digest, "bytes", digest, None, content if texts and read_text(content) is not None else None)
+    return _build_binary(digest, content, texts=texts)
+
+
+def _decode_text(content: bytes) -> str | None:
+    """Return the text that a normal form is made of; None unless it is UTF-8 of at most 1 MiB without NUL."""
+    if len(content) > TEXT_BYTES_MAX or 0 in content:
+        return None
+    try:
+        return content.decode()
+    except UnicodeDecodeError:
+        return None
+
+
+def _build_binary(digest: bytes, content: bytes, *, texts: bool) -> Record:
+    """Return the record of bytes that normal forms do not read as text, although n-grams may."""
+    has_ngrams = texts and read_text(content) is not None
+    return Record(digest, "bytes", digest, None, content if has_ngrams else None)
 
 
 def read_file(name: str, chunks: Iterable[bytes], *, texts: bool) -> Record:
@@ -120,92 +213,26 @@ def read_file(name: str, chunks: Iterable[bytes], *, texts: bool) -> Record:
 def read_sample(parts: Mapping[str, Record]) -> Record:
     """Convert the parts of a WebDataset sample, by part name, to one record."""
     digest = record_digest("sample", sample_content({name: part.digest for name, part in parts.items()}))
-    meaning = order_members((name, _in_object(part)) for name, part in parts.items())
+    meaning = {name: as_json(part.meaning) for name, part in parts.items()}
     return Record(digest, "sample", meaning, None, parts)
 
 
-def _in_object(part: Record) -> Json:
-    return {"$sha256": part.meaning.hex()} if isinstance(part.meaning, bytes) else part.meaning
+def as_json(meaning: Meaning) -> Json:
+    """Return a meaning as a value inside another, where content that is not text is an object with its digest."""
+    return {"$sha256": meaning.hex()} if isinstance(meaning, bytes) else meaning
 
 
-def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), compose: _Compose = unicode.compose) -> bytes:
-    """Return the digest of a record's normal form, restricted to ``fields`` if any are given.
-
-    A single chosen field counts as a record by itself, so its text is found whatever the other columns hold.
-
-    Raises:
-        JsonError: DATA-27 the record has none of the fields.
-    """
-    if isinstance(meaning, bytes):
-        return record_digest("normal", b"\x00" + meaning)  # no JSON text begins with NUL
-    if fields:
-        meaning = _choose(meaning, fields)
-    return record_digest("normal", write(_normalise(meaning, compose)))
+def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), compose: Compose = unicode.compose) -> bytes:
+    """Return the digest of one record's normal form; raises as ``RecordColumn.digest_normal_forms``."""
+    column = gather_records([Record(b"", "normal", meaning)])  # neither the exact digest nor the kind matters
+    return column.digest_normal_forms(fields, compose)[0]
 
 
-def digest_asked(meaning: Meaning, fields: tuple[str, ...], compose: _Compose = unicode.compose) -> bytes:
+def digest_asked(meaning: Meaning, fields: tuple[str, ...], compose: Compose = unicode.compose) -> bytes:
     """Return the normal-form digest of a queried row or field value; raises as ``digest_normal``."""
     return digest_normal(meaning, fields if isinstance(meaning, dict) else (), compose)
 
 
-def _choose(value: Json, fields: tuple[str, ...]) -> Json:
-    chosen = {name: value[name] for name in fields if name in value} if isinstance(value, dict) else {}
-    if not chosen:
-        raise JsonError("DATA-27", f"has no field {ascii(', '.join(fields))[:60]}")
-    return chosen.get(fields[0]) if len(fields) == 1 else order_members(chosen.items())
-
-
-def _normalise(value: Json, compose: _Compose) -> Json:
-    if isinstance(value, str):
-        return _normalise_text(value, compose)
-    if isinstance(value, dict):
-        fields: dict[str, Json] = {name: item for name, given in value.items() if (item := _normalise(given, compose))}
-        names = [_normalise_name(name, compose) for name in fields]
-        if names == [*fields] or len(set(names)) != len(names):
-            return fields  # still in canonical order
-        return order_members(zip(names, fields.values(), strict=True))
-    if isinstance(value, list):
-        return [_normalise(item, compose) for item in value]
-    if value is None:
-        return ""
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    return str(value) if isinstance(value, int) else _write_number(value)
-
-
-def _normalise_text(text: str, compose: _Compose = unicode.compose) -> str:
-    if not text.isascii():
-        text = compose(text.replace("\ufeff", ""))
-    if not text.isprintable() or "  " in text:  # U+0020 is the only printable white space
-        text = " ".join(text.split())
-    text = text.strip(" ")
-    if text[:1] in _FIRST and len(text) <= _NUMBER_CHARACTERS_MAX:
-        if _NUMBER.fullmatch(text):
-            return _read_number(text)
-        if (lower := text.lower()) in _FLAGS:
-            return lower
-    return text
-
-
-_normalise_name = lru_cache(4096)(_normalise_text)  # the same few names recur in every row
-
-
-def _read_number(text: str) -> str:
-    """Return the shortest text of a number as a double; an integer of up to 20 characters keeps its digits."""
-    if text.lstrip("-").isdigit() and len(text) <= 20:
-        return "0" if text == "-0" else text
-    number = float(text)
-    return _write_number(plain_float(number)) if number - number == 0 else text
-
-
-def _write_number(value: float | Literal) -> str:
-    return "0" if value == 0 else write(value).decode()
-
-
 def blind_digests(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
     """Return the concatenated keys of these digests (D4)."""
-    if blinding is not None and digests and has_native_extension():
-        from glasslog_kernel.key_sorting_and_merkle import blind
-
-        return blind(b"".join(digests), blinding.secret)
     return b"".join(digests) if blinding is None else blinding.blind_all(digests)

@@ -6,10 +6,11 @@ meant. The index stores the shapes seen, and ``dataset prove`` checks a query ag
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from glasslog_artifacts.datasets.record_digests import Meaning, Record
+from glasslog_artifacts.datasets.canonical_json import JsonColumn, rank_name
+from glasslog_artifacts.datasets.record_digests import Meaning, Record, RecordColumn
 
 SHAPES_MAX = 256
 _NAMES_CHARACTERS_MAX = 10_000
@@ -31,7 +32,12 @@ type RecordShape = tuple[str, Members]  # a record's kind and fields
 def _members(value: Meaning) -> Members:
     if not isinstance(value, dict):
         return None
-    return tuple((name, _WORDS.get(type(item), "a number")) for name, item in value.items())
+    return _describe_fields(value, map(type, value.values()))
+
+
+def _describe_fields(names: Iterable[str], types: Iterable[type]) -> Members:
+    fields = [(name, _WORDS[kind]) for name, kind in zip(names, types, strict=True)]
+    return tuple(sorted(fields, key=lambda field: rank_name(field[0])))
 
 
 def _shape(record: Record) -> RecordShape:
@@ -43,29 +49,37 @@ def _normal(members: Members) -> RecordShape:
     return _NORMAL, members and tuple((name, "") for name, _ in members)
 
 
-def _outline(value: Meaning) -> tuple[object, ...] | None:
-    """Return a cheap cache key for ``_members``."""
-    return (*value, *map(type, value.values())) if isinstance(value, dict) else None
+def _list_members(column: JsonColumn) -> Iterator[Members]:
+    """Yield what ``_members`` returns for the values of a column, with few repeats."""
+    if column.list_types() - {dict}:
+        yield None
+    for names, types in column.list_outlines():
+        yield _describe_fields(names, types)
+
+
+def _list_shapes(column: RecordColumn) -> Iterator[RecordShape]:
+    """Yield the shapes of a column's records and of their normal forms."""
+    for kind in (kinds := set(column.kinds)):
+        rows = column.rows
+        if len(kinds) > 1:
+            rows = JsonColumn([row for row, own in zip(rows.values, column.kinds, strict=True) if own == kind])
+        for members in _list_members(rows):
+            yield kind, members
+    yield from map(_normal, _list_members(column.meanings))
 
 
 class ShapeCollector:
     """A collector of distinct record shapes (field names and types). Beyond ``SHAPES_MAX`` it discards all."""
 
     def __init__(self) -> None:
-        self._known: set[tuple[object, ...]] = set()
         self._shapes: set[RecordShape] | None = set()
 
-    def add(self, records: Iterable[Record]) -> None:
+    def add(self, column: RecordColumn) -> None:
         """Collect the field names and types of these records."""
         if self._shapes is None:
             return
-        for record in records:
-            # The key covers everything both shapes depend on, so the order of records does not matter.
-            key = record.kind, _outline(record.meaning), record.row is None or _outline(record.row)
-            if key in self._known:
-                continue
-            self._known.add(key)
-            self._shapes |= {_shape(record), _normal(_members(record.meaning))}
+        for shape in _list_shapes(column):
+            self._shapes.add(shape)
             if len(self._shapes) > SHAPES_MAX:
                 self._shapes = None
                 return

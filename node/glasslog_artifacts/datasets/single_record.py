@@ -10,7 +10,9 @@ from itertools import islice, product
 from pathlib import Path
 from typing import Any, Literal, cast
 
-from glasslog_artifacts.datasets.canonical_json import JsonError, parse, write
+from glasslog_artifacts.datasets.canonical_json import write
+from glasslog_artifacts.datasets.json_parsing import parse
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.readers.content_kinds import ContentKind, classify_file
 from glasslog_artifacts.datasets.readers.source_files import ByteStream, SourceFile, open_source, read_source
 from glasslog_artifacts.datasets.readers.tar import split_sample_name

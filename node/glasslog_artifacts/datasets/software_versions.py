@@ -1,4 +1,4 @@
-"""Identify the software that computes record keys: package versions, a source digest, and the native extension.
+"""Identify the software that computes record keys: package versions and a digest of the sources.
 
 The description is compared only with that of a saved run (D25), a cache record (D27) or a cluster worker (D26). It
 never enters a root or an attestation.
@@ -15,29 +15,22 @@ from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
 
-from glasslog_host.native_extension import has_native_extension
-
 # The packages that compute records, keys and trees.
 _PACKAGES = (
     "glasslog.records",
     "glasslog.detection.overlap",
     "glasslog_artifacts.datasets",
 )
-NATIVE_EXTENSION = "the native extension"
 
 
 def describe_software(*, with_arrow: bool) -> dict[str, str]:
-    """Return the version of each component by name; the native extension is listed only if it is in use."""
+    """Return the version of each component by name."""
     found = {
         "glasslog": f"{_find_version('glasslog')} with the sources {_digest_files(*_PACKAGES)}",
         "Python": f"{sys.version_info.major}.{sys.version_info.minor} with Unicode {unicodedata.unidata_version}",
     }
     if with_arrow:
         found["pyarrow"] = _find_version("pyarrow")
-    if has_native_extension():
-        found[NATIVE_EXTENSION] = (
-            f"{_find_version('glasslog-kernel')} with the sources {_digest_files('glasslog_kernel')}"
-        )
     return found
 
 

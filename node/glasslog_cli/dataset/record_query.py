@@ -16,8 +16,8 @@ from glasslog.records import (
     unicode,
 )
 from glasslog.text.plurals import count_of
-from glasslog_artifacts.datasets.canonical_json import JsonError
 from glasslog_artifacts.datasets.index.index_file import IndexMetadata
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
 from glasslog_artifacts.datasets.record_digests import Record, digest_asked
 from glasslog_artifacts.datasets.single_record import (

@@ -103,12 +103,11 @@ class Blinding:
 
     def blind(self, digest: bytes) -> bytes:
         """Return a record's tree key: HMAC-SHA-256 of its digest under its bucket's key."""
-        block = (self._keys or self.keys)[digest[0] << 8 | digest[1]] + _REST_OF_BLOCK
-        # RFC 2104, written out because ``hmac.digest`` takes twice as long.
-        return sha256(block.translate(_OUTER) + sha256(block.translate(_INNER) + digest).digest()).digest()
+        return self.blind_all([digest])
 
     def blind_all(self, digests: Sequence[bytes]) -> bytes:
-        """Return the concatenated tree keys of many digests, faster than ``blind`` on each."""
+        """Return the concatenated tree keys of many digests."""
+        # RFC 2104, written out because ``hmac.digest`` takes twice as long.
         of_bucket = self.keys if digests else ()
         blocks = _REST_OF_BLOCK.join([*(of_bucket[digest[0] << 8 | digest[1]] for digest in digests), b""])
         inners, outers = (iter_unpack("64s", blocks.translate(pad)) for pad in (_INNER, _OUTER))

@@ -23,12 +23,10 @@ from glasslog_artifacts.datasets.execution.scheduler import (
     open_local_executors,
     read_batch,
 )
-from glasslog_artifacts.datasets.index.sorting import cut
 from glasslog_artifacts.datasets.options import ReadPlan, RecordFormat
 from glasslog_artifacts.datasets.readers.source_files import SourceFile
-from glasslog_artifacts.datasets.software_versions import NATIVE_EXTENSION, describe_software
+from glasslog_artifacts.datasets.software_versions import describe_software
 from glasslog_host.errors import refuse
-from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, Task, open_cluster
 from glasslog_host.text_files import quote
 
@@ -69,10 +67,10 @@ class Cluster:
 
 
 def _do_task(theirs: dict[str, str], task: _PickledTask) -> bytes | str:
-    """Run a pickled task on a worker, or describe how its software differs. The extension is optional on both sides."""
+    """Run a pickled task on a worker, or describe how its software differs."""
     ours = describe_software(with_arrow="pyarrow" in theirs)
     for part, version in theirs.items():
-        if ours.get(part) != version and (part != NATIVE_EXTENSION or part in ours):
+        if ours.get(part) != version:
             return f"{part} is {ours.get(part)} on a worker, and {version} here"
     function, arguments = pickle.loads(task.data)  # noqa: S301  as all of Dask's messages are
     return pickle.dumps(function(*arguments), pickle.HIGHEST_PROTOCOL)
@@ -83,11 +81,7 @@ def _blind(job: Job, level: int, digests: bytes) -> bytes:
     blinding = keying.sequences.blinding if level == 2 and keying.sequences is not None else keying.blinding
     if blinding is None:
         return digests
-    if has_native_extension():
-        from glasslog_kernel.key_sorting_and_merkle import blind
-
-        return blind(digests, blinding.secret)
-    return blinding.blind_all(cut(digests, 32))
+    return blinding.blind_all([digests[at : at + 32] for at in range(0, len(digests), 32)])
 
 
 def _refuse_other(source: SourceFile, why: str | None = None) -> NoReturn:
@@ -116,8 +110,8 @@ class ClusterScheduler(Scheduler):
 
     @property
     def sorters(self) -> Executor:
-        """The executor that sorts and hashes record keys: local with the native extension, which beats sending them."""
-        return self.machine.keying if has_native_extension() else self.cluster
+        """The executor that sorts keys and hashes trees."""
+        return self.cluster
 
     def start_batch(self, files: ReadPlan) -> Task[TaskResult]:
         """Start a task that reads whole files on the cluster, and hash the same files locally."""
@@ -155,7 +149,7 @@ class ClusterScheduler(Scheduler):
         if self.job.keying.blinding is not None:
             for level, parts in enumerate(result.keys):
                 group = (part[at : at + _BLIND_BYTES] for part in parts for at in range(0, len(part), _BLIND_BYTES))
-                tasks = [self.machine.keying.start(_blind, self.job, level, digests) for digests in group]
+                tasks = [self.machine.processes.start(_blind, self.job, level, digests) for digests in group]
                 parts[:] = [task() for task in tasks]
         return result
 

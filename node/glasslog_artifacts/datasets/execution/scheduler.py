@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog_artifacts.datasets.chunks import FILE_OPENING_BYTES, Chunk, Job, ParsedChunk, RecordDigests, key_records
+from glasslog_artifacts.datasets.chunks import FILE_OPENING_BYTES, Chunk, Job, ParsedChunk, RecordDigests, key_columns
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadPlan, RecordFormat
 from glasslog_artifacts.datasets.readers.dispatch import read_chunks
 from glasslog_artifacts.datasets.readers.source_files import (
@@ -26,11 +26,10 @@ from glasslog_artifacts.datasets.readers.source_files import (
     split_compression,
 )
 from glasslog_artifacts.datasets.readers.whole_files import FilesChunk, describe_small_files, read_small_record
-from glasslog_artifacts.datasets.record_digests import Record
+from glasslog_artifacts.datasets.record_digests import Record, gather_records
 from glasslog_artifacts.datasets.record_schema import ShapeCollector
 from glasslog_artifacts.files.file_listing import Place, find_size
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.native_extension import has_native_extension
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, InlineExecutor, Task, ThreadExecutor, in_order
 from glasslog_host.text_files import quote
@@ -248,14 +247,10 @@ def make_batches(
 
 
 class LocalExecutors(NamedTuple):
-    """The local executors: ``threads`` for tasks that release the GIL, ``processes`` for tasks that hold it.
-
-    ``keying`` is the one of these two that hashes records and sorts their digests.
-    """
+    """The local executors: ``threads`` for tasks that release the GIL, ``processes`` for tasks that hold it."""
 
     threads: Executor
     processes: Executor
-    keying: Executor
 
 
 @dataclass
@@ -277,7 +272,7 @@ class Scheduler:
     @property
     def sorters(self) -> Executor:
         """The executor that sorts keys and hashes trees."""
-        return self.machine.keying
+        return self.machine.processes
 
     def read(self, done: int, behind: FilePosition | None, on_read: OnRead) -> Generator[TaskResult]:
         """Yield task results in order, skipping the first ``done`` files and resuming after position ``behind``.
@@ -322,11 +317,11 @@ class Scheduler:
         if isinstance(chunk, ParsedChunk):  # sending parsed records, which may be large, costs more than digesting them
             keyed = chunk.keys(self.job.keying)
             return partial(_complete, result, lambda: keyed)
-        return partial(_complete, result, self.machine.keying.start(digest_chunk, self.job, chunk))
+        return partial(_complete, result, self.machine.processes.start(digest_chunk, self.job, chunk))
 
     def _show(self, name: str, chunk: Chunk, on_records: OnRecords) -> RecordDigests:
         records = chunk.records()
-        keyed = key_records(name, records, self.job.keying)
+        keyed = key_columns(name, [gather_records(records)], self.job.keying)
         on_records(records)
         return keyed
 
@@ -355,23 +350,22 @@ class Scheduler:
 def open_local_executors(
     job: Job, batches: Sequence[Batch], jobs: int | None, report: Callable[[str], object]
 ) -> Generator[LocalExecutors]:
-    """Start up to ``jobs`` workers, or none for little work. With the native extension, threads digest chunks."""
+    """Start up to ``jobs`` workers, or none for little work."""
     bytes(1 << 24)  # raises glibc's trim threshold, so that memory is not returned to the system after each task
-    width = 1 if sum(batch.work for batch in batches) < WORTH_BYTES else jobs or count_processors()
+    work = sum(batch.work for batch in batches)
+    width = 1 if work < WORTH_BYTES else jobs or count_processors()
     processes: Executor = InlineExecutor()
     if width == 1:
-        yield LocalExecutors(processes, processes, processes)
+        yield LocalExecutors(processes, processes)
         return
-    is_native = has_native_extension()
-    work = sum(batch.work for batch in batches if batch.whole or not is_native)
-    with ExitStack() as stack:
-        if work >= WORTH_BYTES:  # before any thread starts, so that the workers can be forked
-            from glasslog_host.process_pool import open_process_pool
+    from glasslog_host.process_pool import open_process_pool
 
-            pool = open_process_pool(min(width, 2 * work // WORTH_BYTES), shared=job, report=report)
-            processes = stack.enter_context(pool) or processes
+    with ExitStack() as stack:
+        # The pool comes before any thread, so that the workers can be forked.
+        pool = open_process_pool(min(width, 2 * work // WORTH_BYTES), shared=job, report=report)
+        processes = stack.enter_context(pool) or processes
         threads = stack.enter_context(closing(ThreadExecutor(width)))
-        yield LocalExecutors(threads, processes, threads if is_native else processes)
+        yield LocalExecutors(threads, processes)
 
 
 @contextmanager

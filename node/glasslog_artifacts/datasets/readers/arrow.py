@@ -1,35 +1,31 @@
 """Read the rows of Parquet, Arrow and Feather files as records (D3).
 
 This needs pyarrow, which is imported on first use. Lighter readers such as fastparquet need a compiler or pandas.
-
-
 """
 
 from __future__ import annotations
 
 import importlib
 import re
-from bisect import bisect_right
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from importlib import import_module
-from itertools import accumulate
 
 from glasslog_artifacts.datasets.chunks import (
     Chunk,
     DigestOptions,
     RecordDigests,
     join_digests,
-    key_records,
-    make_native_request,
-    merge_native_rows,
+    key_columns,
+    list_records,
 )
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
-from glasslog_artifacts.datasets.readers.arrow_rows import ArrowObject, ArrowRowConverter
+from glasslog_artifacts.datasets.readers.arrow_rows import ArrowRowConverter
+from glasslog_artifacts.datasets.readers.arrow_sizes import ArrowObject
 from glasslog_artifacts.datasets.readers.magic_bytes import identify_error_page, identify_format
 from glasslog_artifacts.datasets.readers.source_files import EXPANSION_FREE_BYTES, InputFile
-from glasslog_artifacts.datasets.record_digests import Record
+from glasslog_artifacts.datasets.record_digests import Record, RecordColumn
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
@@ -42,7 +38,6 @@ _FAILURES = (
     RecursionError,
     MemoryError,
 )  # in addition to pyarrow's own
-_LEFT_ONE_IN = 8  # if the extension leaves more than 1 row in 8, Python is faster on the whole chunk
 _BATCH_ROWS = 1_024
 _BATCH_BYTES = 16 << 20  # batches of large rows, such as pictures, have fewer rows
 _BATCH_BYTES_MAX = 1 << 29
@@ -103,36 +98,15 @@ class ArrowChunk:
     def records(self, limit: int | None = None) -> list[Record]:
         """Return the records; raises as ``ArrowRowConverter.read``, and DATA-23 for an unconvertible value."""
         batches = self.batches if limit is None else [batch.slice(0, limit) for batch in self.batches[:limit]]
-        return [record for batch in batches for record in self._read(batch)][:limit]
+        return list_records(column for batch in batches for column in self._read(batch))[:limit]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
         """Return the records' keys (digests)."""
-        with suppress(OperatingError):  # from a row read out of order: an earlier row's error may come first
-            if (digests := self._key_natively(keying)) is not None:
-                return digests
-        return join_digests([key_records(self.file.name, self._read(batch), keying) for batch in self.batches])
+        return join_digests([key_columns(self.file.name, self._read(batch), keying) for batch in self.batches])
 
-    def _key_natively(self, keying: DigestOptions) -> RecordDigests | None:
-        rows, field = self.rows, self.file.options.field
-        request = make_native_request(keying, rows.list_members(), rows.list_members(meant=True), field)
-        if request is None or not rows.is_plain(self.batches[0]):
-            return None
-        from glasslog_kernel.arrow import key_batches
-
-        starts = [0, *accumulate(batch.num_rows for batch in self.batches)]
-        native = key_batches(self.batches, request)
-        if native is None or len(native.left) * _LEFT_ONE_IN > starts[-1]:
-            return None
-
-        def read(number: int) -> Record:
-            place = bisect_right(starts, number) - 1
-            return self._read(self.batches[place].slice(number - starts[place], 1))[0]
-
-        return merge_native_rows(self.file.name, native, keying, read)
-
-    def _read(self, batch: ArrowObject) -> list[Record]:
+    def _read(self, batch: ArrowObject) -> Iterator[RecordColumn]:
         with self.file.refusing(self.rows.arrow):
-            return self.rows.read(batch)
+            yield from self.rows.read(batch)
 
     def __reduce__(
         self,

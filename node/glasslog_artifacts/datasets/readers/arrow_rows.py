@@ -8,41 +8,47 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
 from enum import Enum, auto
+from functools import lru_cache
 from importlib import import_module
 from typing import Any, NoReturn, cast
 from uuid import UUID
 
-from glasslog_artifacts.datasets.canonical_json import (
-    Json,
-    JsonError,
-    order_members,
-    parse,
-    plain_float,
-    plain_integer,
-    write,
-)
-from glasslog_artifacts.datasets.chunks import Members
+from glasslog_artifacts.datasets.canonical_json import Table, write
+from glasslog_artifacts.datasets.json_parsing import find_duplicate, make_object, parse
+from glasslog_artifacts.datasets.json_scalars import Json, JsonError
 from glasslog_artifacts.datasets.options import ReadOptions
-from glasslog_artifacts.datasets.record_digests import Record, read_bytes, read_field, read_value
+from glasslog_artifacts.datasets.readers.arrow_sizes import (
+    BYTES_TYPES,
+    LIST_TYPES,
+    LIST_VIEW_TYPES,
+    TEXT_TYPES,
+    ArrowObject,
+    JsonSizer,
+    is_type,
+)
+from glasslog_artifacts.datasets.record_digests import (
+    RECORD_BYTES_MAX,
+    RecordColumn,
+    as_json,
+    gather_records,
+    read_bytes,
+    read_value,
+    read_values,
+)
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 
 _NESTING_MAX = 32
+_COLUMN_BYTES = 1 << 20  # of JSON that is converted at once, unless one row has more
 _COUNTS = re.compile(r"__index_level_\d+__")  # pandas' row index, which is not data
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _DAY_NANOSECONDS = 86_400 * 10**9
 _EPOCH = date(1970, 1, 1).toordinal()
-# Types by their pyarrow names.
-_BYTES = ("binary", "large_binary", "fixed_size_binary", "binary_view")
-_TEXTS = ("string", "large_string", "string_view")
-_LISTS = ("list", "large_list", "fixed_size_list")
-_VIEWS = ("list_view", "large_list_view")
 
-type ArrowObject = Any  # pyarrow has no types
 type Convert = Callable[[Any], Json]
 
 
@@ -83,37 +89,47 @@ class ArrowRowConverter:
         self._stored = [self._stored_type(kind) for kind in self._joined]
         self._media = [at for at, kind in enumerate(kinds) if self._holds_media(kind)]
         self._counts = field is None and any(_COUNTS.fullmatch(column_name) for column_name in names)
-        self._members = {form: self._list_members(form) for form in _Form}
-
-    def list_members(self, *, meant: bool = False) -> Members:
-        """Return each field's column index or constant value, for a record or (if ``meant``) for its normal form."""
-        places = [(self.names[at], at) for at, _, _ in self._members[_Form.EXPORTED if meant else _Form.PLAIN]]
-        return cast("Members", order_members([*places, *self._above.items()]))
-
-    def is_plain(self, batch: ArrowObject) -> bool:
-        """Return whether a batch matches the schema and no column name could be mistaken for a type tag."""
-        return batch.schema.types == self._kinds and not any(name[:1] == "$" for name in (*self.names, *self._above))
+        self._converters = {form: [self._converter(kind, form) for kind in self._joined] for form in _Form}
 
     def lacks_media(self, batch: ArrowObject) -> bool:
         """Return whether any row has only the path of an image or audio file, and not its bytes."""
         media = (batch.column(at) for at in self._media)
         return any(column.field("bytes").null_count > column.field("path").null_count for column in media)
 
-    def read(self, batch: ArrowObject) -> list[Record]:
-        """Return the records of a batch that has the columns ``names``.
+    def read(self, batch: ArrowObject) -> Iterator[RecordColumn]:
+        """Yield the records of a batch that has the columns ``names``.
+
+        A batch is halved until it is small, because Python's values can take far more memory than Arrow's.
 
         Raises:
             OperatingError: DATA-16 a row longer than 16 MiB, DATA-23 a row without a canonical form.
         """
+        size = JsonSizer(with_json_text=True).measure_rows(batch)
+        if size > _COLUMN_BYTES and batch.num_rows > 1:
+            yield from self.read(batch.slice(0, batch.num_rows // 2))
+            yield from self.read(batch.slice(batch.num_rows // 2))
+            return
+        if size > RECORD_BYTES_MAX:
+            self._check_size(batch)
         columns = [self._read_column(batch.column(at), at) for at in range(len(self.names))]
+        yield self._convert_or_refuse(columns, batch.num_rows)
+
+    def _check_size(self, row: ArrowObject) -> None:
+        """Refuse a row that is certainly too long, without converting it."""
+        if self._field is not None and not any(kind.num_fields for kind in self._stored):
+            return  # the record is one text or byte string, which has no limit
+        size = JsonSizer(with_json_text=False).measure_rows(row)
+        if size > RECORD_BYTES_MAX:
+            fact = f"has a row that has at least {size} bytes, at most {RECORD_BYTES_MAX} allowed"
+            refuse("DATA-16", f"{quote(self._name)} {fact}")
+
+    def _convert_or_refuse(self, columns: Sequence[list[Any]], size: int) -> RecordColumn:
         try:
-            if self._field is None:
-                rows = zip(*columns, strict=True) if columns else [()] * batch.num_rows
-                return [self._read_row(row) for row in rows]
-            if not columns:
-                return [read_field(self._above[self._field])] * batch.num_rows
-            return [self._read_one(value) for value in columns[0]]
+            return self._convert(columns, size)
         except JsonError as error:
+            if size > 1:  # report the error of the first row that fails as a column of its own
+                for at in range(size):
+                    self._convert_or_refuse([[column[at]] for column in columns], 1)
             code = "DATA-16" if error.code == "DATA-16" else "DATA-23"
             raise OperatingError(code, f"{quote(self._name)} has a row that {error.fact}") from error
 
@@ -132,35 +148,43 @@ class ArrowRowConverter:
         stored = joined if self._stored[at] == self._joined[at] else joined.cast(self._stored[at])
         return cast("list[Any]", stored.to_pylist())
 
-    def _list_members(self, form: _Form) -> list[tuple[int, str, Convert]]:
-        """Return each column's index, field name and value converter."""
-        listed = enumerate(zip(self.names, self._joined, strict=True))
-        kept = [
-            column
-            for column in listed
-            if form is not _Form.EXPORTED or not (self._counts and _COUNTS.fullmatch(column[1][0]))
+    def _convert(self, columns: Sequence[list[Any]], size: int) -> RecordColumn:
+        """Convert ``size`` rows to records. A row is ``typed`` if any of its values is not plain JSON."""
+        if self._is_bytes:
+            return self._convert_bytes(columns[0])
+        kinds = ["json"] * size
+        converters = self._converters[_Form.PLAIN]
+        plain = [_convert_plain(convert, column, kinds) for convert, column in zip(converters, columns, strict=True)]
+        rows = self._assemble(plain, size, _Form.PLAIN)
+        meanings = None
+        if "typed" in kinds or self._counts:
+            meanings = self._convert_to(_Form.EXPORTED, columns, size)
+        if "typed" in kinds:
+            typed = self._convert_to(_Form.TYPED, columns, size)
+            rows = _choose_by_kind(kinds, rows, typed)
+        return read_values(rows, kinds, meanings=meanings, is_field=self._field is not None)
+
+    def _convert_bytes(self, column: list[bytes | None]) -> RecordColumn:
+        null = read_value(None)
+        return gather_records([null if data is None else read_bytes([data], texts=self._texts) for data in column])
+
+    def _convert_to(self, form: _Form, columns: Sequence[list[Any]], size: int) -> Sequence[Json] | Table:
+        converted = [
+            column if convert is _unchanged else list(map(convert, column))
+            for convert, column in zip(self._converters[form], columns, strict=True)
         ]
-        return [(at, _name(name, form), self._converter(kind, form)) for at, (name, kind) in kept]
+        return self._assemble(converted, size, form)
 
-    def _read_row(self, row: tuple[Any, ...]) -> Record:
-        try:
-            plain = self._object(row, _Form.PLAIN)
-            return read_value(plain, meaning=self._object(row, _Form.EXPORTED) if self._counts else None)
-        except _Typed:
-            return read_value(self._object(row, _Form.TYPED), "typed", meaning=self._object(row, _Form.EXPORTED))
-
-    def _read_one(self, value: Any) -> Record:  # noqa: ANN401  whatever the column holds
-        if isinstance(value, bytes) and self._is_bytes:
-            return read_bytes([value], texts=self._texts)
-        plain, typed, exported = (self._members[form][0][2] for form in _Form)
-        try:
-            return read_field(plain(value))
-        except _Typed:
-            return read_value(typed(value), "typed", meaning=exported(value) or "")
-
-    def _object(self, row: tuple[Any, ...], form: _Form) -> Json:
-        members = [(name, convert(row[at])) for at, name, convert in self._members[form]]
-        return order_members([*members, *((_name(name, form), value) for name, value in self._above.items())])
+    def _assemble(self, columns: Sequence[list[Json]], size: int, form: _Form) -> Sequence[Json] | Table:
+        """Return the rows of converted columns, with the partition columns; or only the values of the chosen field."""
+        fields = dict(zip(self.names, columns, strict=True))
+        if form is _Form.EXPORTED and self._counts:
+            fields = {name: column for name, column in fields.items() if not _COUNTS.fullmatch(name)}
+        for name, value in self._above.items():
+            fields[name] = [value] * size
+        if self._field is not None:
+            return fields[self._field]
+        return Table({_name(name, form): column for name, column in fields.items()}, size)
 
     def _check_nesting(self, kind: ArrowObject, depth: int) -> None:
         if depth > _NESTING_MAX:
@@ -168,11 +192,8 @@ class ArrowRowConverter:
         for at in range(kind.num_fields):
             self._check_nesting(kind.field(at).type, depth + 1)
 
-    def _is(self, kind: ArrowObject, names: Sequence[str]) -> bool:
-        return any(getattr(self.arrow.types, f"is_{name}")(kind) for name in names)
-
     def _holds_bytes(self, kind: ArrowObject) -> bool:
-        return self._is(kind.value_type if self.arrow.types.is_dictionary(kind) else kind, _BYTES)
+        return is_type(kind.value_type if self.arrow.types.is_dictionary(kind) else kind, BYTES_TYPES)
 
     def _holds_media(self, kind: ArrowObject) -> bool:
         """Return whether a column has the image or audio type of Hugging Face ``datasets``."""
@@ -191,9 +212,9 @@ class ArrowRowConverter:
         arrow, types = self.arrow, self.arrow.types
         if types.is_run_end_encoded(kind):
             return self._join_type(kind.value_type)
-        if self._is(kind, _LISTS + _VIEWS):
+        if is_type(kind, LIST_TYPES + LIST_VIEW_TYPES):
             inner = self._join_type(kind.value_type)
-            return kind if inner == kind.value_type and self._is(kind, _LISTS) else arrow.list_(inner)
+            return kind if inner == kind.value_type and is_type(kind, LIST_TYPES) else arrow.list_(inner)
         return self._change_members(kind, self._join_type) if types.is_struct(kind) else kind
 
     def _join(self, column: ArrowObject) -> ArrowObject:
@@ -218,14 +239,14 @@ class ArrowRowConverter:
         arrow, types = self.arrow, self.arrow.types
         if isinstance(kind, arrow.BaseExtensionType):
             return self._stored_type(kind.storage_type)
-        if self._is(kind, ("timestamp", "duration", "time64", "date64")):
+        if is_type(kind, ("timestamp", "duration", "time64", "date64")):
             return arrow.int64()
-        if self._is(kind, ("time32", "date32")):
+        if is_type(kind, ("time32", "date32")):
             return arrow.int32()
         if types.is_dictionary(kind):
             inner = self._stored_type(kind.value_type)
             return kind if inner == kind.value_type else inner
-        if self._is(kind, _LISTS):
+        if is_type(kind, LIST_TYPES):
             inner = self._stored_type(kind.value_type)
             return kind if inner == kind.value_type else arrow.list_(inner)
         if types.is_map(kind):
@@ -240,31 +261,33 @@ class ArrowRowConverter:
             return self._converter(kind.storage_type, form) if extension is None else _optional(extension(form))
         if types.is_dictionary(kind):
             return self._converter(kind.value_type, form)
-        if self._is(kind, _LISTS):
+        if is_type(kind, LIST_TYPES):
             item = self._converter(kind.value_type, form)
-            return _optional(lambda value: [item(element) for element in value])
+            return _unchanged if item is _unchanged else _optional(lambda value: list(map(item, value)))
         if types.is_struct(kind):
             fields = [kind.field(at) for at in range(kind.num_fields)]
             if (twice := find_duplicate([field.name for field in fields])) is not None:
                 self._refuse_twice("a struct with two fields of one name", twice)
             inner = [(field.name, _name(field.name, form), self._converter(field.type, form)) for field in fields]
-            return _optional(
-                lambda value: order_members((written, convert(value[own])) for own, written, convert in inner)
-            )
+            if all(own == written and convert is _unchanged for own, written, convert in inner):
+                return _unchanged
+            return _optional(lambda value: {written: convert(value[own]) for own, written, convert in inner})
         if types.is_map(kind):
-            key = _as_name(None if self._is(kind.key_type, _TEXTS) else self._converter(kind.key_type, _Form.EXPORTED))
+            key = _as_name(
+                None if is_type(kind.key_type, TEXT_TYPES) else self._converter(kind.key_type, _Form.EXPORTED)
+            )
+            if types.is_primitive(kind.key_type):
+                key = lru_cache(4_096)(key)  # writing one value alone is slow, and keys recur
             item = self._converter(kind.item_type, form)
             return _optional(
-                lambda value: order_members((_name(key(name), form), item(element)) for name, element in value)
+                lambda value: make_object([(_name(key(name), form), item(element)) for name, element in value])
             )
         return _optional(self._scalar(kind)[form])
 
     def _scalar(self, kind: ArrowObject) -> Mapping[_Form, Convert]:  # noqa: PLR0911  one for each type
         types = self.arrow.types
-        if self._is(kind, ("null", "boolean", *_TEXTS)):
-            return _in_json(lambda value: value)
-        if types.is_integer(kind):
-            return _in_json(plain_integer)
+        if is_type(kind, ("null", "boolean", "integer", *TEXT_TYPES)):
+            return dict.fromkeys(_Form, _unchanged)
         if types.is_floating(kind):
             return {_Form.PLAIN: _plain_finite, _Form.TYPED: _type_float, _Form.EXPORTED: _export_float}
         if self._holds_bytes(kind):
@@ -294,14 +317,27 @@ class ArrowRowConverter:
         raise OperatingError("DATA-23", f"{quote(self._name)} has {what}, {quote(name)}", step)
 
 
-def find_duplicate(names: list[str]) -> str | None:
-    """Return the first name that is repeated."""
-    seen = set[str]()
-    for name in names:
-        if name in seen:
-            return name
-        seen.add(name)
-    return None
+def _convert_plain(convert: Convert, column: list[Any], kinds: list[str]) -> list[Json]:
+    """Convert a column to plain JSON. For a value that JSON cannot express, mark its row as typed in ``kinds``."""
+    if convert is _unchanged:
+        return column
+    converted: list[Json] = [None] * len(column)
+    for at, value in enumerate(column):
+        try:
+            converted[at] = convert(value)
+        except _Typed:
+            kinds[at] = "typed"
+    return converted
+
+
+def _choose_by_kind(
+    kinds: Sequence[str], plain: Sequence[Json] | Table, typed: Sequence[Json] | Table
+) -> Sequence[Json] | Table:
+    """Return each row in the form that its kind has."""
+    if "json" not in kinds:
+        return typed
+    rows = zip(kinds, plain, typed, strict=True)
+    return [typed_row if kind == "typed" else plain_row for kind, plain_row, typed_row in rows]
 
 
 def _name(name: str, form: _Form) -> str:
@@ -321,16 +357,19 @@ def _as_name(convert: Convert | None) -> Callable[[Any], str]:
     return written
 
 
+def _unchanged(value: Json) -> Json:
+    """Convert a value that is JSON already. Columns with this converter are not visited."""
+    return value
+
+
 def _optional(convert: Convert) -> Convert:
+    if convert is _unchanged:
+        return convert
     return lambda value: None if value is None else convert(value)
 
 
 def _raise_typed(_value: object) -> Json:
     raise _Typed
-
-
-def _in_json(convert: Convert) -> Mapping[_Form, Convert]:
-    return dict.fromkeys(_Form, convert)
 
 
 def _with_type(typed: Convert, exported: Convert) -> Mapping[_Form, Convert]:
@@ -345,17 +384,17 @@ def _in_nanoseconds(word: str, unit: str, exported: Convert) -> Mapping[_Form, C
 def _plain_finite(value: float) -> Json:
     if value - value != 0:
         raise _Typed
-    return plain_float(float(value))
+    return float(value)
 
 
 def _type_float(value: float) -> Json:
-    return plain_float(float(value)) if value - value == 0 else {"$float": _not_finite(value)}
+    return float(value) if value - value == 0 else {"$float": _not_finite(value)}
 
 
 def _export_float(value: float) -> Json:
     if value != value:  # noqa: PLR0124  that is what NaN is
         return None
-    return plain_float(float(value)) if value - value == 0 else _not_finite(value)
+    return float(value) if value - value == 0 else _not_finite(value)
 
 
 def _not_finite(value: float) -> str:
@@ -363,8 +402,7 @@ def _not_finite(value: float) -> str:
 
 
 def _export_bytes(value: bytes) -> Json:
-    exported = read_bytes([value]).meaning
-    return {"$sha256": exported.hex()} if isinstance(exported, bytes) else exported
+    return as_json(read_bytes([value]).meaning)
 
 
 def _plain_decimal(value: Decimal) -> str:
@@ -409,7 +447,7 @@ def _json(form: _Form) -> Convert:
 
 def _escape_all(value: Json) -> Json:
     if isinstance(value, dict):
-        return order_members((_name(name, _Form.TYPED), _escape_all(item)) for name, item in value.items())
+        return {_name(name, _Form.TYPED): _escape_all(item) for name, item in value.items()}
     return [_escape_all(item) for item in value] if isinstance(value, list) else value
 
 

@@ -53,18 +53,15 @@ _TABLE_ROW = re.compile(r"[^\t\n]++\t\s*+\S|[^\s|]++\|\S|[\w-]++,[^\s\d]")
 _TOKEN_ROW = re.compile(r"(?:\d++|(?:\S++\s++)+?(?:O|[BI]-\w++))\s*+\Z")  # an id alone, or a word with CoNLL's tags
 
 
-def classify_file(name: str, head: bytes, size: int, *, is_sure_text: bool = False) -> set[ContentKind]:
-    """Return the content kind of a file or archive member that is one record; no kind if it is empty.
-
-    ``is_sure_text`` says that ``is_text`` is already known to be true of the head.
-    """
+def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
+    """Return the content kind of a file or archive member that is one record; no kind if it is empty."""
     if not (head := head[:HEAD_BYTES]):
         return set()
     if _MEDIA.match(head):
         return {"media"}
     if _DOCUMENT.match(head):
         return {"document"}
-    if not (is_sure_text or is_text(head)):
+    if not is_text(head):
         return {"binary"}
     text = head.decode(errors="ignore")
     if _TABLE_NAME.search(name) or ("\t" in text and _is_mostly(_TABLE_ROW, text.split("\n", 9)[:9])):

@@ -2,8 +2,6 @@
 
 Only *regular* rows are split this way: rows that need no error, repair, omission or note. The CSV reader parses all
 other rows line by line.
-
-
 """
 
 from __future__ import annotations
@@ -11,23 +9,16 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
-from itertools import groupby, islice
+from itertools import batched, groupby, islice
 from typing import NamedTuple
 
-from glasslog_artifacts.datasets.chunks import (
-    DigestOptions,
-    RecordDigests,
-    key_records,
-    make_native_request,
-    merge_native_rows,
-)
+from glasslog_artifacts.datasets.chunks import DigestOptions, RecordDigests, key_columns, list_records
 from glasslog_artifacts.datasets.readers.csv_dialect import Quoting, make_spaced_quote_pattern
 from glasslog_artifacts.datasets.readers.csv_header_and_numbers import CsvRowConverter
-from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, Record
-from glasslog_host.native_extension import has_native_extension
+from glasslog_artifacts.datasets.record_digests import COLUMN_RECORDS, RECORD_BYTES_MAX, Record, RecordColumn
 
 _AT_ONCE = 64  # rows per regex match, whose memory grows with their number
 
@@ -58,20 +49,10 @@ class RegularRowSyntax:
 
     def find_run(self, data: bytes, start: int, limit: int) -> RowRun:
         """Return the run of regular (well-formed) rows from ``start``, a row boundary, up to at most ``limit``."""
-        if has_native_extension():
-            from glasslog_kernel.csv_records import find_run
-
-            size, lines, last = find_run(memoryview(data)[start:limit], self.as_bytes())
-            return RowRun(start + size, lines, None if last is None else start + last)
         end, last = self._match(data, start, limit)
         if (odd := self._find_odd(data, start, end)) < end:
             end, last = self._match(data, start, odd)
         return RowRun(end, data.count(self.line_end.encode(), start, end), last)
-
-    def as_bytes(self) -> tuple[bytes, bytes, bytes, bytes, bool, bool]:
-        """Return the syntax as arguments for the native extension."""
-        marks = self.separator.encode(), self.mark.encode(), self.line_end.encode()
-        return *marks, self.filled, self.flat, self.unspaced
 
     def _match(self, data: bytes, at: int, limit: int) -> tuple[int, int | None]:
         match, last = _compile_rows(self).match, None
@@ -114,6 +95,11 @@ def allow_long_fields() -> None:
     csv.field_size_limit(max(csv.field_size_limit(), RECORD_BYTES_MAX))
 
 
+def _read_columns(making: CsvRowConverter, rows: Iterable[list[str]]) -> Iterator[RecordColumn]:
+    """Convert rows that the CSV reader has accepted, and that therefore cause no error."""
+    return map(making.read, batched(rows, COLUMN_RECORDS, strict=False))
+
+
 @dataclass(frozen=True, slots=True)
 class ParsedRowsChunk:
     """A chunk of CSV rows of the file ``name`` that were parsed line by line."""
@@ -124,11 +110,11 @@ class ParsedRowsChunk:
 
     def records(self, limit: int | None = None) -> list[Record]:
         """Return the records."""
-        return [*map(self.making.choose_maker(), self.rows[:limit])]
+        return list_records(_read_columns(self.making, self.rows[:limit]))
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
         """Return the records' keys (digests)."""
-        return key_records(self.name, self.records(), keying)
+        return key_columns(self.name, _read_columns(self.making, self.rows), keying)
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,19 +128,11 @@ class RegularRowsChunk:
 
     def records(self, limit: int | None = None) -> list[Record]:
         """Return the records."""
-        return [*map(self.making.choose_maker(), islice(self.read_rows(), limit))]
+        return list_records(_read_columns(self.making, islice(self.read_rows(), limit)))
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
         """Return the records' keys (digests)."""
-        making = self.making
-        request = make_native_request(keying, making.list_members(), making.list_members(meant=True), making.field)
-        if request is None:
-            return key_records(self.name, self.records(), keying)
-        from glasslog_kernel.csv_records import key_table
-
-        native = key_table(self.data, self.regular.as_bytes(), request, decimal_comma=making.columns.decimal_comma)
-        make = making.choose_maker()
-        return merge_native_rows(self.name, native, keying, lambda start: make(next(self.read_rows(start))))
+        return key_columns(self.name, _read_columns(self.making, self.read_rows()), keying)
 
     def read_rows(self, start: int = 0) -> Iterator[list[str]]:
         """Parse the rows from byte offset ``start``."""

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import chain
-from typing import cast
 
-from glasslog_artifacts.datasets.canonical_json import Json, order_members
-from glasslog_artifacts.datasets.chunks import Members
+from glasslog_artifacts.datasets.canonical_json import Table
+from glasslog_artifacts.datasets.json_scalars import Json
 from glasslog_artifacts.datasets.options import PartitionColumns
-from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, Record, read_field, read_value
+from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, RecordColumn, read_values
 
 _JUDGED_MAX = 50  # rows below the header that are inspected
 
@@ -75,30 +74,23 @@ class CsvRowConverter:
     field: str | None
     above: PartitionColumns
 
-    def list_members(self, *, meant: bool = False) -> Members:
-        """Return each field's column index or constant value, for a record or (if ``meant``) for its normal form."""
-        names = self.columns.names
-        named = [(name, place) for place, name in enumerate(names) if name is not None]
-        extra = [(name, value) for name, value in self.above if name not in names]
-        return cast("Members", order_members([*(named[1:] if meant and self.columns.counts else named), *extra]))
-
-    def choose_maker(self) -> Callable[[list[str]], Record]:
-        """Return the function that converts a row to a record; it raises as ``read_value``."""
-        mean = _read_decimal_comma if self.columns.decimal_comma else str
+    def read(self, rows: Sequence[Sequence[str]]) -> RecordColumn:
+        """Convert at least one row to records; raises as ``read_values``."""
+        cells = zip(self.columns.names, zip(*rows, strict=True), strict=True)
+        stored = {name: column for name, column in cells if name is not None and self.field in {None, name}}
+        meant: dict[str, Sequence[Json]] = dict(stored)
+        if self.columns.decimal_comma:
+            meant = {name: list(map(_read_decimal_comma, column)) for name, column in stored.items()}
         if self.field is not None:
-            at = self.columns.names.index(self.field)
-            return lambda row: read_field(row[at], meaning=mean(row[at]))
-        members, normal_fields = self.list_members().items(), self.list_members(meant=True).items()
-
-        def make(row: list[str]) -> Record:
-            value: Json = {name: row[at] if isinstance(at, int) else at for name, at in members}
-            if not (self.columns.counts or self.columns.decimal_comma):
-                return read_value(value)
-            return read_value(
-                value, meaning={name: mean(row[at]) if isinstance(at, int) else at for name, at in normal_fields}
-            )
-
-        return make
+            meanings = meant[self.field] if self.columns.decimal_comma else None
+            return read_values(stored[self.field], meanings=meanings, is_field=True)
+        partition = {name: [value] * len(rows) for name, value in self.above if name not in stored}
+        table = Table({**stored, **partition}, len(rows))
+        if not self.columns.counts and not self.columns.decimal_comma:
+            return read_values(table)
+        if self.columns.counts:
+            del meant[next(iter(stored))]
+        return read_values(table, meanings=Table({**meant, **partition}, len(rows)))
 
     def count_safe_bytes(self) -> int:
         """Return the longest row that surely fits the record size limit, even if every byte is escaped as six."""

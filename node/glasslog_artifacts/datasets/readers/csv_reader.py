@@ -6,8 +6,8 @@ import csv
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 
-from glasslog_artifacts.datasets.canonical_json import JsonError
 from glasslog_artifacts.datasets.chunks import Chunk
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.csv_chunks import (
     ParsedRowsChunk,
@@ -124,7 +124,7 @@ class _Rows:
 
     def _check_record(self, row: list[str], making: CsvRowConverter) -> None:
         try:
-            making.choose_maker()(row)
+            making.read([row])
         except JsonError as error:
             fact = f"{quote(self._name)} line {self._text.number} is in a row whose record {error.fact}"
             raise OperatingError(error.code, fact) from error

@@ -31,7 +31,7 @@ from glasslog_artifacts.datasets.readers.source_files import (
     refuse_pointer,
 )
 from glasslog_artifacts.datasets.readers.whole_files import note_whole
-from glasslog_artifacts.datasets.record_digests import Meaning, Record, read_file
+from glasslog_artifacts.datasets.record_digests import Meaning, Record, gather_records, read_file
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 
@@ -74,7 +74,7 @@ def _read(
         note_whole(name, head := reading.head, options, notes)
         record = read_file(name, iter(reading.read, b""), texts=options.texts)
         notes.contents |= classify_file(name, head, reading.size)
-        return iter([ParsedChunk(name, [record])])
+        return iter([ParsedChunk(name, gather_records([record]))])
     chunks = _read_container(name, form, reading, options, notes)
     if form == "lines" or options.field is not None or len(options.normal_fields) == 1:
         return _classify_first(name, form, chunks, options, notes)

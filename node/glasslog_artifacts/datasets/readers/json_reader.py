@@ -4,20 +4,14 @@ from __future__ import annotations
 
 import codecs
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NoReturn
+from typing import NamedTuple, NoReturn
 
-from glasslog_artifacts.datasets.canonical_json import (
-    Json,
-    JsonError,
-    order_members,
-    parse,
-    parse_next,
-    parse_usual,
-    write,
-)
 from glasslog_artifacts.datasets.chunks import Chunk, ParsedChunk
+from glasslog_artifacts.datasets.json_parsing import parse, parse_next
+from glasslog_artifacts.datasets.json_scalars import Json, JsonError
 from glasslog_artifacts.datasets.options import PartitionColumns, ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.lines import split_lines
 from glasslog_artifacts.datasets.readers.source_files import (
@@ -29,13 +23,11 @@ from glasslog_artifacts.datasets.readers.source_files import (
     find_suffix,
 )
 from glasslog_artifacts.datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
-from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
+from glasslog_artifacts.datasets.record_digests import COLUMN_RECORDS, RECORD_BYTES_MAX, RecordColumn, read_values
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 
-if TYPE_CHECKING:
-    from glasslog_kernel.line_records import KeyedLines, Wanted
-
+_COLUMN_CHARACTERS = 1 << 20  # a column of large values ends here, before it has COLUMN_RECORDS
 _SPACE = re.compile(r"[ \t\r\n]*")
 _BY_LINE = {".jsonl", ".ndjson"}
 _BEGINNINGS = frozenset(bytes([byte]) for byte in b'{["-0123456789tfnNI')
@@ -65,8 +57,7 @@ def read_json(name: str, stream: ByteStream, options: ReadOptions, notes: Reader
                 name,
             )
     elif first.startswith((b"[", b"{")) and (more or one_line or not by_line):
-        records = _Values(name, stream, notes).read(reader.make)
-        return (ParsedChunk(name, batch) for batch in in_lists(records))
+        return _group_values(name, _Values(name, stream, notes).read(), reader)
     return split_lines(name, stream, reader, notes)
 
 
@@ -79,46 +70,80 @@ class _JsonReader:
     strict: bool
     end: bytes = b"\n"
 
-    def read(self, line: bytes) -> Record:
-        """Return the record in a line, tolerating a trailing comma unless ``strict``."""
-        try:
-            return self.make(parse(line))
-        except JsonError as error:
-            if self.strict or error.code != "DATA-14":
-                raise
-            text = line.strip()
-            if text.endswith(b",") and _is_json(text[:-1]):
-                return self.make(parse(text[:-1]))
-            if text[:1] not in _BEGINNINGS:
-                begins = text[:20].decode(errors="replace")
-                raise JsonError("DATA-14", f"is not JSON: it begins with {quote(begins)}") from None
-            raise
+    def read(self, lines: Sequence[bytes]) -> RecordColumn:
+        """Return the records in some lines."""
+        values = list[Json]()
+        for line in lines:
+            try:
+                values.append(parse(line))
+            except JsonError as error:
+                if self.strict or error.code != "DATA-14":
+                    raise
+                values.append(_parse_before_comma(line, error))
+        return self.convert(values)
 
-    def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
-        make = read_value if self.field is None and not self.above else self.make
-        try:
-            return None if (values := parse_usual(lines)) is None else [*map(make, values)]
-        except JsonError:
-            return None
-
-    def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
-        from glasslog_kernel.line_records import key_json_lines
-
-        try:
-            above = write(order_members(dict(self.above).items()))
-        except JsonError:
-            return None  # Python reports the error with the first row
-        return key_json_lines(data, request, field=self.field, above=above, commas=not self.strict)
-
-    def make(self, value: Json) -> Record:
-        """Convert a JSON value to a record."""
-        if self.above and isinstance(value, dict):
-            value = order_members({**dict(self.above), **value}.items())
+    def convert(self, values: Sequence[Json]) -> RecordColumn:
+        """Convert JSON values to records; raises as ``read_values``, and DATA-27 if one lacks the field."""
+        if self.above:
+            above = dict[str, Json](self.above)
+            values = [above | value if isinstance(value, dict) else value for value in values]
         if self.field is None:
-            return read_value(value)
-        if not isinstance(value, dict) or self.field not in value:
+            return read_values(values)
+        chosen = [value[self.field] for value in values if isinstance(value, dict) and self.field in value]
+        if len(chosen) < len(values):
             raise JsonError("DATA-27", f"has no field {ascii(self.field)[:60]}")
-        return read_field(value[self.field])
+        return read_values(chosen, is_field=True)
+
+
+def _parse_before_comma(line: bytes, error: JsonError) -> Json:
+    """Return the value of a line whose only fault is a trailing comma; otherwise raise ``error``, or a clearer one."""
+    text = line.strip()
+    if text.endswith(b","):
+        with suppress(JsonError):
+            return parse(text[:-1])
+    if text[:1] not in _BEGINNINGS:
+        begins = text[:20].decode(errors="replace")
+        raise JsonError("DATA-14", f"is not JSON: it begins with {quote(begins)}") from None
+    raise error
+
+
+class _Parsed(NamedTuple):
+    """A value of a JSON stream, with the line in which it begins and its length in characters."""
+
+    value: Json
+    line: int
+    size: int
+
+
+def _group_values(name: str, values: Iterator[_Parsed], reader: _JsonReader) -> Iterator[Chunk]:
+    """Yield the values of a JSON stream as chunks."""
+    while True:
+        group, size = list[_Parsed](), 0
+        try:
+            for parsed in values:
+                group.append(parsed)
+                size += parsed.size
+                if len(group) == COLUMN_RECORDS or size >= _COLUMN_CHARACTERS:
+                    break
+        except OperatingError, OSError:
+            _convert_group(name, group, reader)  # an error in these must be reported first
+            raise
+        if not group:
+            return
+        yield ParsedChunk(name, _convert_group(name, group, reader))
+
+
+def _convert_group(name: str, group: Sequence[_Parsed], reader: _JsonReader) -> RecordColumn:
+    try:
+        return reader.convert([parsed.value for parsed in group])
+    except JsonError as error:
+        if len(group) == 1:
+            fact = f"{quote(name)}: the record in line {group[0].line} {error.fact}"
+            raise OperatingError(error.code, fact) from None
+        # A column's error has no place, so find the first value that fails as a column of its own.
+        for parsed in group:
+            _convert_group(name, [parsed], reader)
+        raise
 
 
 def _is_json(data: bytes) -> bool:
@@ -139,15 +164,8 @@ class _Values:
         self._line, self._counted = 1, 0  # the line number at position ``_counted``
         self._ended = False
 
-    def read(self, make: Callable[[Json], Record]) -> Iterator[Record]:
-        for value, line in self._values():
-            try:
-                yield make(value)
-            except JsonError as error:
-                fact = f"{quote(self._name)}: the record in line {line} {error.fact}"
-                raise OperatingError(error.code, fact) from None
-
-    def _values(self) -> Iterator[tuple[Json, int]]:
+    def read(self) -> Iterator[_Parsed]:
+        """Yield the values."""
         if self._peek() == "[":
             self._at += 1
             while (character := self._peek()) != "]":
@@ -183,8 +201,8 @@ class _Values:
             if self._at < len(self._text) or not self._fill():
                 return self._text[self._at : self._at + 1]
 
-    def _next(self) -> tuple[Json, int]:
-        """Parse the next value and return it with its line number."""
+    def _next(self) -> _Parsed:
+        """Parse the next value."""
         while True:
             try:
                 value, end = parse_next(self._text, self._at)
@@ -197,9 +215,9 @@ class _Values:
                 continue
             # A number at the end of a chunk may have more digits in the next.
             if isinstance(value, dict | list | str) or end + 3 < len(self._text) or not self._fill():
-                line = self._find_line(self._at)
+                parsed = _Parsed(value, self._find_line(self._at), end - self._at)
                 self._at = end
-                return value, line
+                return parsed
 
     def _fill(self) -> bool:
         """Double the buffer to limit re-parsing of long values; return whether there was more to read."""

@@ -2,30 +2,28 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice
-from typing import TYPE_CHECKING, NoReturn, Protocol
+from itertools import batched, chain, islice, repeat
+from typing import Protocol
 
-from glasslog.records import record_digest
-from glasslog.records.unicode import is_newer
-from glasslog_artifacts.datasets.canonical_json import JsonError, parse
-from glasslog_artifacts.datasets.chunks import DigestOptions, RecordDigests, insert_digests, key_records
+from glasslog_artifacts.datasets.chunks import DigestOptions, RecordDigests, key_columns, list_records
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.source_files import ByteStream
 from glasslog_artifacts.datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
-from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, TEXT_BYTES_MAX, Record, read_bytes
-from glasslog_artifacts.datasets.record_schema import SHAPES_MAX, ShapeCollector
+from glasslog_artifacts.datasets.record_digests import (
+    COLUMN_RECORDS,
+    RECORD_BYTES_MAX,
+    Record,
+    RecordColumn,
+    read_contents,
+)
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.native_extension import has_native_extension
 from glasslog_host.text_files import quote
 
-if TYPE_CHECKING:
-    from glasslog_kernel.line_records import KeyedLines, Wanted
-
 _BLANK = b" \t\r"
-_LAST_COMMA = re.compile(rb",[ \t\r\v\f]*\n")
+_TOO_LONG = f"is longer than {RECORD_BYTES_MAX} bytes"
 
 
 class LineReader(Protocol):
@@ -36,16 +34,8 @@ class LineReader(Protocol):
         """The byte that ends a line."""
         ...
 
-    def read(self, line: bytes) -> Record:
-        """Convert a line without its line end to a record; raises JsonError."""
-        ...
-
-    def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
-        """Convert many lines faster than ``read``; return None if any line needs special handling."""
-        ...
-
-    def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
-        """Digest lines with the native extension; return None if it cannot handle them."""
+    def read(self, lines: Sequence[bytes]) -> RecordColumn:
+        """Convert lines without their line ends to records; raises JsonError."""
         ...
 
 
@@ -60,50 +50,38 @@ class LinesChunk:
 
     def records(self, limit: int | None = None) -> list[Record]:
         """Return the records of the non-blank lines; raises OperatingError DATA-13 to DATA-17 or DATA-27."""
-        lines = self.data.split(self.reader.end)
-        if limit is not None:
-            lines = [*islice((line for line in lines if line.strip(_BLANK)), limit)]
-        if records := self.reader.read_usual([line.removesuffix(b"\r") for line in lines if line.strip(_BLANK)]):
-            return records
-        return [self._read(number, line) for number, line in enumerate(lines, self.first) if line.strip(_BLANK)]
+        return list_records(self._read_columns(limit))
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' index keys, from the native extension if available; Python handles skipped lines."""
-        native = self.reader.key_natively(self.data, _want(keying)) if has_native_extension() else None
-        if native is None:
-            return key_records(self.name, self.records(), keying)
-        left = [
-            self._read(self.first + skipped.lines, self.data[skipped.start : skipped.end]) for skipped in native.left
-        ]
-        keyed, places = key_records(self.name, left, keying), [skipped.keys for skipped in native.left]
-        shapes = ShapeCollector()
-        shapes.add(map(_read_outline, native.outlines))
-        sequences = None if keying.sequences is None else keying.sequences.key_packed(native.texts, native.without_text)
-        return insert_digests(RecordDigests(native.exact, native.normal, shapes, sequences), places, keyed)
+        """Return the records' index keys; raises as ``records`` and ``key_columns``."""
+        return key_columns(self.name, self._read_columns(None), keying)
 
-    def _read(self, number: int, line: bytes) -> Record:
-        data = line.removesuffix(b"\r")
-        if len(data) > RECORD_BYTES_MAX:
-            _refuse_size(self.name, number)
+    def _read_columns(self, limit: int | None) -> Iterator[RecordColumn]:
+        lines = self.data.split(self.reader.end)
+        filled = (number for number, line in enumerate(lines) if line.strip(_BLANK))
+        for places in batched(islice(filled, limit), COLUMN_RECORDS, strict=False):
+            contents = [lines[at].removesuffix(b"\r") for at in places]
+            try:
+                column = self._read(contents)
+            except JsonError:
+                # A column's error has no place, so find the first line that fails as a column of its own.
+                for at, content in zip(places, contents, strict=True):
+                    self._check_line(self.first + at, content)
+                raise
+            yield column
+
+    def _read(self, lines: Sequence[bytes]) -> RecordColumn:
+        if max(map(len, lines)) > RECORD_BYTES_MAX:
+            raise JsonError("DATA-16", _TOO_LONG)
+        return self.reader.read(lines)
+
+    def _check_line(self, number: int, line: bytes) -> None:
         try:
-            return self.reader.read(data)
+            self._read([line])
         except JsonError as error:
             if error.code == "DATA-17":
-                raise refuse_encoding(self.name, number, data) from None
+                raise refuse_encoding(self.name, number, line) from None
             raise OperatingError(error.code, f"{quote(self.name)} line {number} {error.fact}") from None
-
-
-def _want(keying: DigestOptions) -> Wanted:
-    from glasslog_kernel.line_records import Wanted
-
-    secret = b"" if keying.blinding is None else keying.blinding.secret
-    texts = keying.sequences is not None
-    return Wanted(secret, keying.normal, keying.normal_fields, texts, SHAPES_MAX + 1, is_newer)
-
-
-def _read_outline(outline: bytes) -> Record:
-    """Return a dummy record with the field names and types that the native extension reported."""
-    return Record(b"", "json", parse(outline)) if outline else Record(b"", "bytes", "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,24 +89,11 @@ class _TextReader:
     texts: bool
     end: bytes = b"\n"
 
-    def read(self, line: bytes) -> Record:
-        if b"\n" in line:
+    def read(self, lines: Sequence[bytes]) -> RecordColumn:
+        if self.end != b"\n" and any(b"\n" in line for line in lines):
             fact = "has a different line end than the lines before it; --reading 1 splits at LF only"
             raise JsonError("DATA-13", fact)
-        return read_bytes([line], texts=self.texts)
-
-    def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
-        if self.end != b"\n" or any(len(line) > TEXT_BYTES_MAX or 0 in line for line in lines):
-            return None
-        try:
-            return [Record(record_digest("bytes", line), "bytes", line.decode()) for line in lines]
-        except UnicodeDecodeError:
-            return None
-
-    def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
-        from glasslog_kernel.line_records import key_text_lines
-
-        return key_text_lines(data, request) if self.end == b"\n" else None
+        return read_contents(lines, texts=self.texts)
 
 
 def read_text_lines(name: str, stream: ByteStream, options: ReadOptions, notes: ReaderNotes) -> Iterator[LinesChunk]:
@@ -158,25 +123,11 @@ def split_lines(
         data = chunk or (reader.end if rest else b"")  # the last line may lack a line end
         if size := data.rfind(reader.end) + 1:
             piece = LinesChunk(name, number, b"".join((rest, memoryview(data)[:size])), reader)
-            count, has_comma = _count_lines(piece.data, reader.end)
-            if has_comma and commas is not None:
+            lines = piece.data.split(reader.end)
+            if commas is not None and any(map(bytes.endswith, map(bytes.rstrip, lines), repeat(b","))):
                 commas.add("trailing commas after its records are ignored", name)
-            number, rest = number + count, b""
+            number, rest = number + len(lines) - 1, b""
             yield piece
         rest += data[size:]
         if len(rest) > RECORD_BYTES_MAX:
-            _refuse_size(name, number)
-
-
-def _count_lines(data: bytes, end: bytes) -> tuple[int, bool]:
-    """Return the number of lines, and whether any ends with a comma."""
-    if end == b"\n" and has_native_extension():
-        from glasslog_kernel.line_records import count_lines
-
-        count, with_commas = count_lines(data)
-        return count, with_commas > 0
-    return data.count(end), _LAST_COMMA.search(data) is not None
-
-
-def _refuse_size(name: str, number: int) -> NoReturn:
-    refuse("DATA-16", f"{quote(name)} line {number} is longer than {RECORD_BYTES_MAX} bytes")
+            refuse("DATA-16", f"{quote(name)} line {number} {_TOO_LONG}")

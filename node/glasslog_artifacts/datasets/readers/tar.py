@@ -20,7 +20,7 @@ from glasslog_artifacts.datasets.readers.file_roles import is_leftover
 from glasslog_artifacts.datasets.readers.magic_bytes import HEAD_BYTES
 from glasslog_artifacts.datasets.readers.source_files import CHUNK_BYTES, ByteSource, ByteStream, expand, refuse_pointer
 from glasslog_artifacts.datasets.readers.whole_files import CONTENT_BYTES_MAX, FilesChunk, SamplesChunk
-from glasslog_artifacts.datasets.record_digests import Record, read_bytes, read_file, read_sample
+from glasslog_artifacts.datasets.record_digests import Record, gather_records, read_bytes, read_file, read_sample
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 
@@ -226,7 +226,9 @@ def group_into_chunks[T](
     try:
         for item in found:
             if isinstance(item, Record):
-                yield from [make(pending), ParsedChunk(name, [item])] if pending else [ParsedChunk(name, [item])]
+                if pending:
+                    yield make(pending)
+                yield ParsedChunk(name, gather_records([item]))
             else:
                 pending.append(item)
                 if stream.size - start < _PIECE_BYTES:

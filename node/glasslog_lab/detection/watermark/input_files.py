@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import cast
 
-from glasslog_artifacts.datasets.canonical_json import Json, Literal
+from glasslog_artifacts.datasets.json_scalars import Json
 from glasslog_artifacts.datasets.options import CsvOptions, ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.dispatch import read_records
 from glasslog_artifacts.datasets.readers.format_detection import plan
@@ -97,9 +97,9 @@ def find_field(row: Row, name: str) -> str | None:
 
 def read_number(value: Json) -> float | None:
     """Convert a number or numeric string to a float, or return None."""
-    if isinstance(value, bool) or not isinstance(value, int | float | str | Literal):
+    if isinstance(value, bool) or not isinstance(value, int | float | str):
         return None
     try:
-        return float(value.text if isinstance(value, Literal) else value)
+        return float(value)
     except ValueError:
         return None

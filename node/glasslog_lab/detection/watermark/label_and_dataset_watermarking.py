@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.text.plurals import count_of
-from glasslog_artifacts.datasets.canonical_json import Json, write
+from glasslog_artifacts.datasets.canonical_json import write
+from glasslog_artifacts.datasets.json_scalars import Json
 from glasslog_artifacts.datasets.options import ReaderNotes
 from glasslog_artifacts.files.locations import Location
 from glasslog_host.errors import refuse

@@ -1,0 +1,156 @@
+"""Write columns of numbers and texts in canonical form (D3) and in normal form (D15).
+
+The texts of a column are joined into one byte string, so that each step is one call into the standard library.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from functools import cached_property, partial
+from itertools import compress, count
+from math import isfinite
+from unicodedata import is_normalized
+
+type Json = bool | int | float | str | list[Json] | dict[str, Json] | None
+type Compose = Callable[[str], str]  # NFC, by some version of Unicode
+
+_SEPARATOR = b"\xff"  # between joined texts, because UTF-8 never has this byte
+_ORDINARY = bytes(range(0x20, 0x80)).translate(None, b'"\\') + _SEPARATOR  # never escaped, and never replaced
+_SHORT_ESCAPES = {"\\": b"\\\\", '"': b'\\"', "\b": b"\\b", "\t": b"\\t", "\n": b"\\n", "\f": b"\\f", "\r": b"\\r"}
+# The backslash comes first, because the other escapes add backslashes.
+_ESCAPES = _SHORT_ESCAPES | {chr(code): b"\\u%04x" % code for code in range(0x20) if chr(code) not in _SHORT_ESCAPES}
+_OTHER_WHITE_SPACE = (
+    "\t\n\v\f\r\x1c\x1d\x1e\x1f\x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
+    "\u2028\u2029\u202f\u205f\u3000"
+)
+_BYTE_ORDER_MARK = "\ufeff"
+# Texts whose normal form may be spelled differently: Booleans, and JSON numbers of at most 40 characters. An integer
+# of at most 20 characters keeps its digits, so it needs no match, except for -0.
+_RESPELLED = re.compile(
+    rb"""
+    (?=[-0-9]) (?![-0-9]{1,20}+\Z) (?!.{41}) -? (?:0|[1-9][0-9]*+) (?:\.[0-9]++)? (?:[eE][+-]?[0-9]++)?
+    | -0
+    | (?i:true|false)
+    """,
+    re.VERBOSE,
+)
+
+
+class JsonError(ValueError):
+    """JSON that cannot be a record: ``code`` is the DATA error code, and ``at`` the position of the error."""
+
+    def __init__(self, code: str, fact: str, at: int = 0) -> None:
+        super().__init__(fact)
+        self.code = code
+        self.fact = fact
+        self.at = at
+
+
+def write_numbers(numbers: list[int] | list[float]) -> list[bytes]:
+    """Return each number as RFC 8785 writes it, but an integer with all its digits.
+
+    Raises:
+        JsonError: DATA-15 a number is not finite.
+    """
+    if not numbers:
+        return []
+    # Python writes the same shortest digits as ECMAScript. It differs in ".0", in "-0" and in its exponents.
+    listed = b" %b," % repr(numbers)[1:-1].encode()
+    if b"n" in listed:
+        raise JsonError("DATA-15", "holds NaN or an infinity, which is not valid JSON")
+    listed = listed.replace(b" -0.0,", b" 0,").replace(b".0,", b",")
+    texts = listed[1:-1].split(b", ")
+    if b"e" in listed:
+        return [_rewrite_exponent(text) if b"e" in text else text for text in texts]
+    return texts
+
+
+def _rewrite_exponent(text: bytes) -> bytes:
+    """Rewrite a float that Python wrote with an exponent as ECMAScript does (ECMA-262, Number::toString)."""
+    digits, _, exponent = text.partition(b"e")
+    if -7 < int(exponent) < 21:
+        return format(Decimal(text.decode()), "f").encode()
+    return b"%be%+d" % (digits, int(exponent))
+
+
+def add_quotes(texts: Sequence[bytes]) -> list[bytes]:
+    """Return each of some escaped texts as a JSON string."""
+    return [b'"%b"' % text for text in texts]
+
+
+class TextColumn:
+    """A column of texts. ``encoded`` has the UTF-8 of each."""
+
+    def __init__(self, texts: Sequence[str]) -> None:
+        """Raise JsonError DATA-14 for a lone surrogate."""
+        self._texts = texts
+        try:
+            self.encoded = list(map(str.encode, texts))
+        except UnicodeEncodeError:
+            raise JsonError("DATA-14", "holds half of a surrogate pair") from None
+
+    @cached_property
+    def _joined(self) -> bytes:
+        return _SEPARATOR.join(self.encoded)
+
+    @cached_property
+    def _unusual(self) -> str:
+        """The characters that may need an escape or a replacement. Searching them is quicker than searching all."""
+        return self._joined.translate(None, _ORDINARY).decode()
+
+    def write(self) -> list[bytes]:
+        """Return each text as a canonical JSON string."""
+        return add_quotes(self._split(self._escape(self._joined)))
+
+    def write_normal(self, compose: Compose) -> list[bytes]:
+        """Return the normal form of each text as a canonical JSON string."""
+        composed = self._compose(compose)
+        escaped = composed._escape(composed._collapse_white_space())  # noqa: SLF001  of this class
+        texts = list(map(bytes.strip, self._split(escaped)))
+        _respell(texts)
+        return add_quotes(texts)
+
+    def _split(self, joined: bytes) -> list[bytes]:
+        return joined.split(_SEPARATOR) if self._texts else []
+
+    def _escape(self, joined: bytes) -> bytes:
+        for character, escape in _ESCAPES.items():
+            if character in self._unusual:
+                joined = joined.replace(character.encode(), escape)
+        return joined
+
+    def _compose(self, compose: Compose) -> TextColumn:
+        """Return the texts in NFC, without byte order marks."""
+        texts = self._texts
+        if _BYTE_ORDER_MARK in self._unusual:
+            texts = [text.replace(_BYTE_ORDER_MARK, "") for text in texts]
+        # A text that is in NFC by this Python's Unicode is also in NFC by every earlier version.
+        is_composed = partial(is_normalized, "NFC")
+        if not all(map(is_composed, texts)):
+            texts = [text if is_composed(text) else compose(text) for text in texts]
+        return self if texts is self._texts else TextColumn(texts)
+
+    def _collapse_white_space(self) -> bytes:
+        """Return the joined texts with one space for each run of white space."""
+        joined = self._joined
+        for character in _OTHER_WHITE_SPACE:
+            if character in self._unusual:
+                joined = joined.replace(character.encode(), b" ")
+        while len(shorter := joined.replace(b"  ", b" ")) < len(joined):  # each pass halves every run
+            joined = shorter
+        return joined
+
+
+def _respell(texts: list[bytes]) -> None:
+    """Replace the texts that are Booleans or numbers by their normal spelling."""
+    numbers = dict[int, float]()
+    for at in compress(count(), map(_RESPELLED.fullmatch, texts)):
+        text = texts[at]
+        if text.isalpha():
+            texts[at] = text.lower()
+        elif isfinite(number := float(text)):
+            numbers[at] = number
+    for at, text in zip(numbers, write_numbers(list(numbers.values())), strict=True):
+        texts[at] = text
