@@ -3,9 +3,9 @@
 The canonical form is RFC 8785, but with exact 64-bit integers. RFC 8785 would round long integers, so two records that
 differ only in a long identifier would collide.
 
-This is the only writer of both forms; a single value is a column of one. A column is taken apart into *levels*: its
-values, then all that these contain, and so on. The values of a level are grouped by type, so that each group is written
-by a few calls into the standard library. The levels are then put together again, from the innermost outwards.
+This is the only writer of both forms; a single value is a column of one (D28). A column is taken apart into *levels*:
+its values, then all that these contain, and so on. The values of a level are grouped by type, so that each group is
+written by a few calls into the standard library. The levels are then put together again, from the innermost outwards.
 """
 
 from __future__ import annotations
@@ -225,7 +225,7 @@ class _NormalObjectWriter:
         """Return the objects of a group, whose values are the next of ``inner``."""
         values = list(islice(inner, len(group.names) * len(group.places)))
         rows = _take_rows(iter(values), group)
-        if all(map(_EMPTY_BYTES.__lt__, map(len, values))):
+        if not values or min(map(len, values)) > _EMPTY_BYTES:
             return self._write_filled(group.names, rows)
         # Objects that have the same empty fields are written together.
         are_filled = map(_EMPTY_BYTES.__lt__, map(len, values))

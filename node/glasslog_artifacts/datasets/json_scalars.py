@@ -6,7 +6,7 @@ The texts of a column are joined into one byte string, so that each step is one 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal
 from functools import cached_property, partial
 from itertools import compress, count
@@ -18,13 +18,15 @@ type Compose = Callable[[str], str]  # NFC, by some version of Unicode
 
 _SEPARATOR = b"\xff"  # between joined texts, because UTF-8 never has this byte
 _ORDINARY = bytes(range(0x20, 0x80)).translate(None, b'"\\') + _SEPARATOR  # never escaped, and never replaced
-_SHORT_ESCAPES = {"\\": b"\\\\", '"': b'\\"', "\b": b"\\b", "\t": b"\\t", "\n": b"\\n", "\f": b"\\f", "\r": b"\\r"}
-# The backslash comes first, because the other escapes add backslashes.
-_ESCAPES = _SHORT_ESCAPES | {chr(code): b"\\u%04x" % code for code in range(0x20) if chr(code) not in _SHORT_ESCAPES}
+_SHORT_ESCAPES = {"\b": b"\\b", "\t": b"\\t", "\n": b"\\n", "\f": b"\\f", "\r": b"\\r"}
+_CONTROL_ESCAPES = {chr(code): b"\\u%04x" % code for code in range(0x20)} | _SHORT_ESCAPES
 _OTHER_WHITE_SPACE = (
     "\t\n\v\f\r\x1c\x1d\x1e\x1f\x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
     "\u2028\u2029\u202f\u205f\u3000"
 )
+_SPACES = dict.fromkeys(_OTHER_WHITE_SPACE, b" ")
+_ACCENT_BEGINNING = 0xCC  # the first byte of U+0300 to U+033F, the only characters that compose with ASCII
+_BLOCK_BYTES = 1 << 16  # split at once, which bounds the memory for a text with very many runs of spaces
 _BYTE_ORDER_MARK = "\ufeff"
 # Texts whose normal form may be spelled differently: Booleans, and JSON numbers of at most 40 characters. An integer
 # of at most 20 characters keeps its digits, so it needs no match, except for -0.
@@ -100,47 +102,59 @@ class TextColumn:
         """The characters that may need an escape or a replacement. Searching them is quicker than searching all."""
         return self._joined.translate(None, _ORDINARY).decode()
 
+    @cached_property
+    def _half_escaped(self) -> bytes:
+        """The joined texts with the escapes that both forms have. Only control characters remain to be escaped."""
+        return self._joined.replace(b"\\", b"\\\\").replace(b'"', b'\\"')
+
     def write(self) -> list[bytes]:
         """Return each text as a canonical JSON string."""
-        return add_quotes(self._split(self._escape(self._joined)))
+        return add_quotes(self._split(self._replace(_CONTROL_ESCAPES)))
 
     def write_normal(self, compose: Compose) -> list[bytes]:
         """Return the normal form of each text as a canonical JSON string."""
         composed = self._compose(compose)
-        escaped = composed._escape(composed._collapse_white_space())  # noqa: SLF001  of this class
-        texts = list(map(bytes.strip, self._split(escaped)))
+        joined = _collapse_spaces(composed._replace(_CONTROL_ESCAPES | _SPACES))
+        texts = list(map(bytes.strip, self._split(joined)))
         _respell(texts)
         return add_quotes(texts)
 
     def _split(self, joined: bytes) -> list[bytes]:
         return joined.split(_SEPARATOR) if self._texts else []
 
-    def _escape(self, joined: bytes) -> bytes:
-        for character, escape in _ESCAPES.items():
-            if character in self._unusual:
-                joined = joined.replace(character.encode(), escape)
+    def _replace(self, replacements: Mapping[str, bytes]) -> bytes:
+        joined = self._half_escaped
+        for character in filter(self._unusual.__contains__, replacements):
+            joined = joined.replace(character.encode(), replacements[character])
         return joined
 
     def _compose(self, compose: Compose) -> TextColumn:
         """Return the texts in NFC, without byte order marks."""
-        texts = self._texts
-        if _BYTE_ORDER_MARK in self._unusual:
-            texts = [text.replace(_BYTE_ORDER_MARK, "") for text in texts]
-        # A text that is in NFC by this Python's Unicode is also in NFC by every earlier version.
+        # A text that is in NFC by this Python's Unicode is also in NFC by every earlier version, and so is each part.
         is_composed = partial(is_normalized, "NFC")
-        if not all(map(is_composed, texts)):
-            texts = [text if is_composed(text) else compose(text) for text in texts]
-        return self if texts is self._texts else TextColumn(texts)
+        if (
+            _BYTE_ORDER_MARK not in self._unusual
+            and _ACCENT_BEGINNING not in self._joined
+            and is_composed(self._unusual)
+        ):
+            return self
+        texts = [text.replace(_BYTE_ORDER_MARK, "") for text in self._texts]
+        return TextColumn([text if is_composed(text) else compose(text) for text in texts])
 
-    def _collapse_white_space(self) -> bytes:
-        """Return the joined texts with one space for each run of white space."""
-        joined = self._joined
-        for character in _OTHER_WHITE_SPACE:
-            if character in self._unusual:
-                joined = joined.replace(character.encode(), b" ")
-        while len(shorter := joined.replace(b"  ", b" ")) < len(joined):  # each pass halves every run
-            joined = shorter
-        return joined
+
+def _collapse_spaces(joined: bytes) -> bytes:
+    """Replace each run of spaces by one space."""
+    collapsed = bytearray()
+    for start in range(0, len(joined), _BLOCK_BYTES):
+        block = joined[start : start + _BLOCK_BYTES]
+        # Splitting reads the text once, where repeating ``replace`` would read it at least three times.
+        inside = b" ".join(filter(None, map(bytes.strip, block.split(b"  "))))
+        if block.startswith(b" ") and not collapsed.endswith(b" "):
+            collapsed += b" "
+        collapsed += inside
+        if inside and block.endswith(b" "):
+            collapsed += b" "
+    return bytes(collapsed)
 
 
 def _respell(texts: list[bytes]) -> None:

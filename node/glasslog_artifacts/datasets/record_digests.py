@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from glasslog.detection.overlap.ngrams import read_text
 from glasslog.records import Blinding, record_digest, sample_content, start_record, unicode
+from glasslog.records.digests import digest_records
 from glasslog_artifacts.datasets.canonical_json import JsonColumn, Table, load
 from glasslog_artifacts.datasets.json_scalars import Compose, Json, JsonError
 from glasslog_host.errors import OperatingError
@@ -91,7 +92,7 @@ class RecordColumn:
         forms = meanings.write_normal(compose)
         for at, digest in binary.items():
             forms[at] = b"\x00" + digest  # no JSON text begins with NUL
-        return _digest_all(["normal"] * len(forms), forms)
+        return digest_records(["normal"] * len(forms), forms)
 
 
 def _choose(value: Json, fields: tuple[str, ...]) -> Json:
@@ -101,10 +102,6 @@ def _choose(value: Json, fields: tuple[str, ...]) -> Json:
     if len(fields) == 1:
         return value[fields[0]]
     return {name: value[name] for name in fields if name in value}
-
-
-def _digest_all(kinds: Iterable[str], contents: Iterable[bytes]) -> list[bytes]:
-    return list(map(record_digest, kinds, contents, strict=True))
 
 
 def read_values(
@@ -131,13 +128,13 @@ def read_values(
         if size > RECORD_BYTES_MAX and kind != "bytes":
             raise JsonError("DATA-16", f"has {size} bytes, at most {RECORD_BYTES_MAX} allowed")
     meant = rows if meanings is None else JsonColumn(meanings)
-    return RecordColumn(_digest_all(kinds, contents), kinds, rows, meant, contents)
+    return RecordColumn(digest_records(kinds, contents), kinds, rows, meant, contents)
 
 
 def read_contents(contents: Sequence[bytes], *, texts: bool) -> RecordColumn:
     """Convert lines or small files of at most 16 MiB to records; ``texts`` is as in ``read_bytes``."""
     kinds = ["bytes"] * len(contents)
-    digests = _digest_all(kinds, contents)
+    digests = digest_records(kinds, contents)
     decoded = list(map(_decode_text, contents))
     binary = {
         at: _build_binary(digests[at], contents[at], texts=texts) for at, text in enumerate(decoded) if text is None

@@ -44,9 +44,18 @@ def start_record(kind: str) -> HASH:
 
 def record_digest(kind: str, content: bytes) -> bytes:
     """Return SHA-256 of the domain, the kind and the canonical bytes of one record (D2)."""
-    state = start_record(kind)
-    state.update(content)
-    return state.digest()
+    return digest_records([kind], [content])[0]
+
+
+def digest_records(kinds: Sequence[str], contents: Sequence[bytes]) -> list[bytes]:
+    """Return the digests of many records, given the kind and the canonical bytes of each (D2)."""
+    starts = {kind: start_record(kind) for kind in set(kinds)}
+    digests = list[bytes]()
+    for kind, content in zip(kinds, contents, strict=True):
+        state = starts[kind].copy()
+        state.update(content)
+        digests.append(state.digest())
+    return digests
 
 
 def sample_content(members: Mapping[str, bytes]) -> bytes:

@@ -53,7 +53,7 @@ BATCH_BYTES = 2 << 20
 _PACKED_TIMES = 4
 WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads whole: a kill loses all work on it
 _FED = 4  # roughly the number of workers that one decompressor can keep busy
-_TEXT = {"json", "lines", "csv", "tsv"}
+_TEXT = {"json", "lines"}
 
 
 class FilePosition(NamedTuple):
@@ -211,7 +211,7 @@ class Batch(NamedTuple):
 
 
 def is_plain_text(source: SourceFile, form: RecordFormat | None) -> bool:
-    """Return whether a file is uncompressed text, which is nearly free to split."""
+    """Return whether a file is uncompressed lines, which are nearly free to split."""
     return form in _TEXT and not split_compression(source.name)[1] and not source.name.lower().endswith(".zip")
 
 

@@ -295,13 +295,9 @@ def name_separator(separator: str) -> str:
 
 def has_spaced_quote(line: str, separator: str) -> bool:
     """Return whether a line has spaces between a separator and an opening quote."""
-    return re.search(make_spaced_quote_pattern(separator), line) is not None
-
-
-def make_spaced_quote_pattern(separator: str) -> str:
-    """Return a pattern for an opening quote after spaces. Quotes inside a field are doubled, so an odd run opens."""
     between = re.escape(separator)
-    return rf'{between} +"(?:"")*[^"{between}\r\n]'
+    # Quotes inside a field are doubled, so an odd run of them opens a field.
+    return re.search(rf'{between} +"(?:"")*[^"{between}\r\n]', line) is not None
 
 
 def _keep_backslashes(lines: Iterable[str], separator: str) -> Iterator[str]:

@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import csv
-from collections.abc import Iterator, Sequence
-from itertools import chain, islice
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import batched, chain, repeat
+from operator import add
+from typing import NoReturn
 
-from glasslog_artifacts.datasets.chunks import Chunk
+from glasslog_artifacts.datasets.chunks import Chunk, DigestOptions, RecordDigests, key_columns, list_records
 from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
-from glasslog_artifacts.datasets.readers.csv_chunks import (
-    ParsedRowsChunk,
-    RegularRowsChunk,
-    RegularRowSyntax,
-    allow_long_fields,
-)
 from glasslog_artifacts.datasets.readers.csv_dialect import (
     CsvDialect,
-    Quoting,
     detect_dialect,
     format_count,
     has_spaced_quote,
@@ -26,13 +22,31 @@ from glasslog_artifacts.datasets.readers.csv_dialect import (
 from glasslog_artifacts.datasets.readers.csv_header_and_numbers import Columns, CsvRowConverter, is_blank, is_total
 from glasslog_artifacts.datasets.readers.source_files import ByteStream
 from glasslog_artifacts.datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
-from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX
+from glasslog_artifacts.datasets.record_digests import COLUMN_RECORDS, RECORD_BYTES_MAX, Record, RecordColumn
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 
-_RUN_BYTES_MAX = 2 << 20
-_RUN_BYTES_MIN = 1 << 12  # a shorter run of regular rows is not worth a chunk
-_PARSED_MAX = 512  # rows in a chunk that is parsed line by line
+_CHUNK_BYTES = 1 << 18
+
+
+@dataclass(frozen=True, slots=True)
+class RowsChunk:
+    """A chunk of rows of the CSV file ``name``. The reader has checked them, so each of them is a valid record."""
+
+    name: str
+    making: CsvRowConverter
+    rows: list[list[str]]
+
+    def records(self, limit: int | None = None) -> list[Record]:
+        """Return the records."""
+        return list_records(self._read_columns(limit))
+
+    def keys(self, keying: DigestOptions) -> RecordDigests:
+        """Return the records' keys (digests); raises as ``key_columns``."""
+        return key_columns(self.name, self._read_columns(None), keying)
+
+    def _read_columns(self, limit: int | None) -> Iterator[RecordColumn]:
+        return map(self.making.read, batched(self.rows[:limit], COLUMN_RECORDS, strict=False))
 
 
 def read_table(name: str, stream: ByteStream, usual: str, options: ReadOptions, notes: ReaderNotes) -> Iterator[Chunk]:
@@ -42,7 +56,7 @@ def read_table(name: str, stream: ByteStream, usual: str, options: ReadOptions, 
         OperatingError: DATA-16 a row longer than 16 MiB; DATA-17 wrong encoding; DATA-18 not a table, a NUL, a row of
             the wrong width, or an ambiguous dialect; DATA-27 no column ``options.field``.
     """
-    allow_long_fields()
+    csv.field_size_limit(max(csv.field_size_limit(), RECORD_BYTES_MAX))  # which is 128 KiB by default
     stream = read_utf8(name, stream, options, notes)
     layout = _choose_dialect(name, stream, usual, options, notes)
     return _Rows(name, _Lines(name, stream, layout), layout).read(options, notes)
@@ -59,36 +73,28 @@ def _choose_dialect(name: str, stream: ByteStream, usual: str, options: ReadOpti
 
 
 class _Rows:
-    """A reader of one table's rows.
-
-    Runs of regular rows are passed on unparsed. All other rows are parsed here, so only this class reports errors.
-    """
+    """A reader of one table's rows, which reports all of their errors."""
 
     def __init__(self, name: str, text: _Lines, layout: CsvDialect) -> None:
         self._name, self._text, self._layout = name, text, layout
-        self._rows = layout.quoting.read(text, layout.separator)
+        self._rows = self._split_rows()
         self._last = list[str]()  # the last record's row, or else the first row
 
     def read(self, options: ReadOptions, notes: ReaderNotes) -> Iterator[Chunk]:
         lenient = options.reading > 1
         making = CsvRowConverter(self._read_columns(options.field, lenient=lenient), options.field, options.above)
-        rows = self._parse(making, notes, lenient=lenient)
-        # With chosen normal fields, a syntax error in the first rows is reported before a missing field.
-        count_to_parse = _PARSED_MAX if options.normal_fields else int(not self._layout.header)
-        while True:
-            parsed = list(islice(rows, count_to_parse))
-            if parsed:
-                yield ParsedRowsChunk(self._name, making, parsed)
-            if len(parsed) < count_to_parse:
-                return
-            while (run := self._text.take_run(making)) is not None:
-                piece, last = run
-                self._last, count_to_parse = next(piece.read_rows(last)), 0
-                yield piece
-            count_to_parse = min(2 * count_to_parse + 1, _PARSED_MAX)  # look for runs less often while none is found
+        rows, size = list[list[str]](), 0
+        for row in self._parse(making, notes, lenient=lenient):
+            rows.append(row)
+            size += self._text.taken
+            if size >= _CHUNK_BYTES:
+                yield RowsChunk(self._name, making, rows)
+                rows, size = [], 0
+        if rows:
+            yield RowsChunk(self._name, making, rows)
 
     def _read_columns(self, field: str | None, *, lenient: bool) -> Columns:
-        first = next((row for row in iter(self._next, None) if row and not (lenient and is_blank(row))), None)
+        first = next((row for row in self._rows if row and not (lenient and is_blank(row))), None)
         if first is None:
             refuse("DATA-18", f"{quote(self._name)} has no row that names its columns")
         columns = self._layout.columns or Columns(tuple(first))
@@ -107,7 +113,7 @@ class _Rows:
         width, void = len(columns.names), columns.void()
         skips_blank = lenient and width > 1  # in a table of one column, an empty field is an empty record
         blank = 0
-        for row in chain([] if self._layout.header else [self._last], iter(self._next, None)):
+        for row in chain([] if self._layout.header else [self._last], self._rows):
             if len(row) != width or (skips_blank and not any(row)):
                 if not row or (skips_blank and is_blank(row)):
                     blank += len(row) == width
@@ -129,10 +135,13 @@ class _Rows:
             fact = f"{quote(self._name)} line {self._text.number} is in a row whose record {error.fact}"
             raise OperatingError(error.code, fact) from error
 
-    def _next(self) -> list[str] | None:
-        self._text.start_row()
+    def _split_rows(self) -> Iterator[list[str]]:
+        text = self._text
         try:
-            return next(self._rows, None)
+            text.start_row()
+            for row in self._layout.quoting.read(text.lines, self._layout.separator):
+                yield row
+                text.start_row()
         except csv.Error as error:
             first, last = self._text.row, self._text.number
             where = f"line {last}" if first == last else f"the row from line {first} to {last}"
@@ -191,19 +200,16 @@ class _Rows:
 
 
 class _Lines:
-    """An iterator over a table's decoded lines, with their line ends, which limits the bytes of one row."""
+    """A reader of a table's decoded ``lines``, with their line ends, which limits the bytes of one row."""
 
     def __init__(self, name: str, stream: ByteStream, layout: CsvDialect) -> None:
         self._name, self._layout = name, layout
-        self._chunks, self._end = stream.chunks(), layout.line_end.encode()
-        self._buffer, self._at = b"", 0
-        self._fault: Exception | None = None  # a stream error that comes after the buffered bytes
+        self.lines = self._decode_lines(stream)
         self.taken = 0  # bytes of the last row
         self._spaced = None if layout.quoting.spaced or layout.sure else f'{layout.separator} "'
         self.last = ""  # the last line
         self.number = self.row = 0  # the last line read, and the first line of its row
         self._width = 0  # of the table, once it is known
-        self._filled = b""  # for each column, whether it can hold a value
         self._first = list[str]()  # the header's lines
         self.continued = 0  # the first line that does not begin a row
         self.could_be_unquoted = (
@@ -212,7 +218,7 @@ class _Lines:
         self.ends_open = False  # the last line has no line end
         for _ in range(layout.skip):
             self.start_row()
-            next(self, None)
+            next(self.lines, None)
 
     def start_row(self) -> None:
         self.taken = 0
@@ -222,57 +228,32 @@ class _Lines:
 
     def begin_records(self, columns: Columns) -> None:
         """Record the columns, after the first row is read."""
-        self._width, self._filled = len(columns.names), bytes(name is not None for name in columns.names)
+        self._width = len(columns.names)
         if len(self._first) > 1:
             for line in self._first:
                 self._look_at_marks(line)
 
-    def take_run(self, making: CsvRowConverter) -> tuple[RegularRowsChunk, int] | None:
-        """Return the next well-formed rows as an unparsed chunk, with its last row's offset; None if too few."""
-        layout = self._layout
-        if layout.quoting != Quoting(layout.quoting.mark) or not layout.separator.isascii():
-            return None
-        regular = RegularRowSyntax(
-            separator=layout.separator,
-            mark=layout.quoting.mark,
-            line_end=layout.line_end,
-            filled=self._filled,
-            flat=self.could_be_unquoted,
-            unspaced=self._spaced is not None,
-        )
-        most = max(0, min(_RUN_BYTES_MAX, making.count_safe_bytes()))
-        self._fetch(most // 2 - len(self._buffer) + self._at)
-        start = self._at
-        end, lines, last = regular.find_run(self._buffer, start, min(start + most, len(self._buffer)))
-        if last is None or end < min(start + _RUN_BYTES_MIN, len(self._buffer)):
-            return None
-        data = self._buffer[start:end]
-        self._at, self.number = end, self.number + lines
-        return RegularRowsChunk(self._name, making, regular, data), last - start
-
-    def __iter__(self) -> _Lines:
-        return self
-
-    def __next__(self) -> str:
-        line = self._cut_line()
-        self.number += 1
-        goes_on = bool(self.taken)
-        if goes_on and not self.continued:
-            self.continued = self.number
-        self.taken += len(line)
-        self._check(self.taken)
-        if b"\x00" in line:
-            refuse("DATA-18", f"{quote(self._name)} line {self.number} holds a NUL")
-        try:
-            text = line.decode()
-        except UnicodeDecodeError:
-            raise refuse_encoding(self._name, self.number, line) from None
-        self.last = text
-        if not self._width:
-            self._first.append(text)
-        elif '"' in text or (goes_on and text.strip()):
-            self._look_at_marks(text)
-        return text
+    def _decode_lines(self, stream: ByteStream) -> Iterator[str]:
+        for line in chain.from_iterable(self._cut_lines(stream)):
+            self.number += 1
+            goes_on = self.taken > 0
+            if goes_on and not self.continued:
+                self.continued = self.number
+            self.taken += len(line)
+            if self.taken > RECORD_BYTES_MAX:
+                self._refuse_size()
+            if 0 in line:
+                refuse("DATA-18", f"{quote(self._name)} line {self.number} holds a NUL")
+            try:
+                text = line.decode()
+            except UnicodeDecodeError:
+                raise refuse_encoding(self._name, self.number, line) from None
+            self.last = text
+            if not self._width:
+                self._first.append(text)
+            elif '"' in text or (goes_on and text.strip()):
+                self._look_at_marks(text)
+            yield text
 
     def _look_at_marks(self, text: str) -> None:
         separator = self._layout.separator
@@ -282,36 +263,20 @@ class _Lines:
             fact = f"{quote(self._name)} line {self.number} has a space before a quotation mark, unlike earlier lines"
             raise OperatingError("DATA-18", fact, "remove the space, or rewrite the file with a CSV library")
 
-    def _check(self, size: int) -> None:
-        if size > RECORD_BYTES_MAX:
-            fact = f"{quote(self._name)} line {self.number} is in a row longer than {RECORD_BYTES_MAX} bytes"
-            raise OperatingError("DATA-16", fact, "split the record; if quotation marks are text, use --quote none")
+    def _refuse_size(self) -> NoReturn:
+        fact = f"{quote(self._name)} line {self.number} is in a row longer than {RECORD_BYTES_MAX} bytes"
+        raise OperatingError("DATA-16", fact, "split the record; if quotation marks are text, use --quote none")
 
-    def _cut_line(self) -> bytes:
-        while not (end := self._buffer.find(self._end, self._at) + 1):
-            self._check(len(self._buffer) - self._at)
-            if not self._fetch(1):
-                if self._fault is not None:
-                    raise self._fault
-                if (end := len(self._buffer)) == self._at:
-                    raise StopIteration
-                self.ends_open = True
-                break
-        line, self._at = self._buffer[self._at : end], end
-        return line
-
-    def _fetch(self, size: int) -> bool:
-        """Buffer ``size`` more bytes; return False if none came.
-
-        An error is deferred until earlier lines are checked.
-        """
-        chunks = list[bytes]()
-        try:
-            while size > 0 and (chunk := next(self._chunks, b"")):
-                chunks.append(chunk)
-                size -= len(chunk)
-        except (OperatingError, OSError) as error:
-            self._chunks, self._fault = iter(()), error
-        if chunks:
-            self._buffer, self._at = b"".join([memoryview(self._buffer)[self._at :], *chunks]), 0
-        return bool(chunks)
+    def _cut_lines(self, stream: ByteStream) -> Iterator[Iterable[bytes]]:
+        """Yield the lines that end in each chunk of the stream."""
+        end = self._layout.line_end.encode()
+        rest = b""
+        for chunk in stream.chunks():
+            *lines, rest = (rest + chunk).split(end)
+            yield map(add, lines, repeat(end))
+            if len(rest) > RECORD_BYTES_MAX:
+                self.number += 1
+                self._refuse_size()
+        if rest:
+            self.ends_open = True
+            yield [rest]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import batched, chain, islice, repeat
+from itertools import batched, chain, compress, count, islice, repeat
 from typing import Protocol
 
 from glasslog_artifacts.datasets.chunks import DigestOptions, RecordDigests, key_columns, list_records
@@ -58,7 +58,7 @@ class LinesChunk:
 
     def _read_columns(self, limit: int | None) -> Iterator[RecordColumn]:
         lines = self.data.split(self.reader.end)
-        filled = (number for number, line in enumerate(lines) if line.strip(_BLANK))
+        filled = compress(count(), map(bytes.strip, lines, repeat(_BLANK)))
         for places in batched(islice(filled, limit), COLUMN_RECORDS, strict=False):
             contents = [lines[at].removesuffix(b"\r") for at in places]
             try:
