@@ -86,15 +86,6 @@ def test_callbacks_get_progress_and_notes() -> None:
     assert any("data.records.secret" in note for note in notes)
 
 
-def test_a_dataset_of_few_but_large_records_mentions_the_native_extension(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog_api.attest.dataset._MANY_BYTES", 1_000)
-    for size, count in ((10, 0), (1_000, 1)):
-        (path := Path(f"{size}.jsonl")).write_text(f'{{"text": "{"x" * size}"}}\n')
-        notes = list[str]()
-        attest_dataset(path, source="synthetic", license="MIT", on_note=notes.append)
-        assert sum("native extension" in note for note in notes) == count
-
-
 def test_only_an_argument_spools(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GLASSLOG_SPOOL", "implicit")
     assert attest_model("tuned").state == attest_model("tuned", spool="spool", dry_run=True).state == "unsent"

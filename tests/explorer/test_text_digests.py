@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from explorer import text_questions
 from explorer.javascript import ask
-from glasslog_artifacts.datasets.canonical_json import write
-from glasslog_artifacts.datasets.record_digests import _normalise_text
+from glasslog.records.unicode import compose
+from glasslog_artifacts.datasets.canonical_json import JsonColumn
 from glasslog_artifacts.datasets.text_lookup import LINES_MAX, digest_text
 from support.example_counts import few
 
@@ -89,6 +89,7 @@ def test_every_code_point_has_the_normal_form_of_unicode_14() -> None:
     (said,) = ask("records", [{"do": "points", "around": around}], timeout=900)
     for block, digest in enumerate(said):
         points = [chr(one) for one in range(block * 4096, (block + 1) * 4096) if not 0xD800 <= one < 0xE000]
-        forms = b"".join(write(_normalise_text(one.replace("?", point))) for point in points for one in around)
+        texts = [one.replace("?", point) for point in points for one in around]
+        forms = b"".join(JsonColumn(texts).write_normal(compose))
         assert sha256(forms).hexdigest() == digest, f"from U+{block * 4096:04X} on"
     assert len(said) * 4096 == 0x110000

@@ -1,4 +1,4 @@
-"""A plain oracle of canonical and normal forms (D3, D15), which handles one value at a time as the specification does."""
+"""A plain oracle of canonical and normal forms (D3, D15), which handles one value at a time."""
 
 from __future__ import annotations
 

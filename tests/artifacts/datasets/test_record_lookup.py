@@ -11,9 +11,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from glasslog_artifacts.datasets.canonical_json import JsonError, parse
 from glasslog_artifacts.datasets.croissant import DigestCheck
 from glasslog_artifacts.datasets.dataset_digests import load_measurement
+from glasslog_artifacts.datasets.json_parsing import parse
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.record_digests import digest_normal
 from glasslog_lab.formats.croissant_input import open_croissant
 from support.command_line import run_cli

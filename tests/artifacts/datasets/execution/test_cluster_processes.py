@@ -17,7 +17,6 @@ from glasslog_artifacts.datasets.execution.execution_options import ExecutionOpt
 from glasslog_host import task_executors
 from glasslog_trials.local_dask_cluster import open_local_cluster
 from support.chunked_datasets import blind, measure_all, shrink, write_folder
-from support.native_switch import without_kernel
 
 
 @pytest.fixture
@@ -32,7 +31,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     pytest.importorskip("distributed")
     expected = measure_all(folder, ExecutionOptions(jobs=1))
-    with open_local_cluster(2) as local, without_kernel():  # so the workers sort and fold too
+    with open_local_cluster(2) as local:
         assert measure_all(folder, local.lose_worker()) == expected
         assert [worker.poll() for worker in local.workers] == [-9, None]
 

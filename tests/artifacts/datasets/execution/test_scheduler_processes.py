@@ -7,8 +7,7 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import closing, nullcontext, suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -26,16 +25,14 @@ from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_host import process_pool, processor_count
 from glasslog_host.task_executors import ThreadExecutor
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
-from support.native_switch import needs_kernel, without_kernel
 from support.waiting import PATIENCE, wait_until
 
 
-@pytest.fixture(params=["python", pytest.param("kernel", marks=needs_kernel)])
-def folder(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     shrink(monkeypatch)
     monkeypatch.setattr(process_pool, "can_fork", lambda: False)  # as in a test's process it may be anyhow
-    with without_kernel() if request.param == "python" else nullcontext():
-        yield write_folder(tmp_path / "data")
+    return write_folder(tmp_path / "data")
 
 
 def list_children() -> set[int]:
@@ -183,7 +180,6 @@ def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: 
     given += ["--plain"] if sent == signal.SIGKILL else []
     pipe = subprocess.PIPE
     with (
-        without_kernel(),
         subprocess.Popen(
             [sys.executable, "stop.py", how, *given], cwd=tmp_path, stdout=pipe, stderr=pipe, text=True, process_group=0
         ) as command,

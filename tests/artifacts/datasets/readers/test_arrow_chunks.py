@@ -1,11 +1,9 @@
-"""Parquet and Arrow give the same keys and refusals in any pieces, in another process, and with the kernel."""
+"""Parquet and Arrow give the same keys and refusals in any pieces and columns, and in another process."""
 
 from __future__ import annotations
 
 import io
 import pickle
-import random
-import struct
 from collections.abc import Iterator
 from dataclasses import replace
 from decimal import Decimal
@@ -20,12 +18,12 @@ from hypothesis import strategies as st
 
 from glasslog_artifacts.datasets.chunks import Chunk
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
-from glasslog_artifacts.datasets.readers import arrow as arrow_pieces
 from glasslog_artifacts.datasets.readers import arrow as reader
-from glasslog_artifacts.datasets.readers.arrow_rows import ArrowRowConverter
+from glasslog_artifacts.datasets.readers import arrow_rows
+from glasslog_artifacts.datasets.readers.arrow_sizes import JsonSizer
+from glasslog_host.errors import OperatingError
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.example_counts import few
-from support.native_switch import needs_kernel, without_kernel
 
 arrow: Any = import_module("pyarrow")
 parquet: Any = import_module("pyarrow.parquet")
@@ -118,37 +116,26 @@ def odd_files(draw: st.DrawFn) -> tuple[bytes, ReadOptions]:
 @given(odd_files(), KEYINGS, st.sampled_from([3, 1_024]), st.sampled_from([1, 1 << 20]))
 def test_pieces_give_the_same_anywhere(file: tuple[bytes, ReadOptions], keying: Any, rows: int, size: int) -> None:
     with patch.object(reader, "_BATCH_ROWS", rows):  # slices that begin within a byte of flags
-        with without_kernel():
-            expected = key_all(cut(*file), keying)
-        with patch.object(reader, "_PIECE_BYTES", size), patch.object(arrow_pieces, "_LEFT_ONE_IN", 1):
+        expected = key_all(cut(*file), keying)
+        with patch.object(reader, "_PIECE_BYTES", size), patch.object(arrow_rows, "_COLUMN_BYTES", size):
             assert key_all(cut(*file), keying) == expected
             assert key_all((pickle.loads(pickle.dumps(piece)) for piece in cut(*file)), keying) == expected
 
 
 @pytest.mark.extended
-@needs_kernel
-def test_usual_columns_are_the_kernel_s() -> None:
-    draw = random.Random(1)
-    days = range(-719_162, 2_932_897, 1_217)
-    table = arrow.table(
-        {
-            "day": arrow.array(days, arrow.date32()),
-            "moment": arrow.array(
-                [day * 86_400_000 + draw.randrange(86_400_000) for day in days], arrow.timestamp("ms")
-            ),
-            "double": [struct.unpack("d", draw.randbytes(8))[0] for _ in days],
-            "few digits": [float(f"{draw.randrange(10 ** draw.randint(1, 17))}e{draw.randint(-26, 3)}") for _ in days],
-            "tags": [[{"n": day, "word": "\xe9 " * (day % 9)}] * (day % 3) if day % 7 else None for day in days],
-            "language": arrow.array(draw.choices(["en", "de", None], k=len(days))).dictionary_encode(),
-            "picture": [{"bytes": draw.randbytes(day % 5), "path": None} for day in days],
-        }
-    )
-    data = write(table, "parquet")
-    with without_kernel():
-        expected = key_all(cut(data), PLAIN)
-    with patch.object(ArrowRowConverter, "read", autospec=True, side_effect=ArrowRowConverter.read) as read:
-        assert key_all(cut(data), PLAIN) == expected
-    assert 0 < sum(call.args[1].num_rows for call in read.call_args_list) < 20  # one of each shape
+@seed(1)
+@settings(max_examples=few(120))
+@given(odd_files())
+def test_the_size_of_a_row_is_never_overestimated(file: tuple[bytes, ReadOptions]) -> None:
+    """Otherwise a valid row could be refused."""
+    try:
+        for piece in cut(file[0]):
+            assert isinstance(piece, reader.ArrowChunk)
+            for row in (batch.slice(at, 1) for batch in piece.batches for at in range(batch.num_rows)):
+                [column] = piece.rows.read(row)
+                assert JsonSizer(with_json_text=False).measure_rows(row) <= len(column.contents[0])
+    except OperatingError:
+        reject()
 
 
 @pytest.mark.parametrize("normal", [False, True])
@@ -159,10 +146,8 @@ def test_times_in_and_outside_of_the_calendar_both_have_their_shapes(kind: str, 
     column = arrow.array([day * (1 if kind == "date32" else 86_400) for day in days], arrow.type_for_alias(kind))
     [piece] = cut(write(arrow.table({"at": column}), "arrow"), ReadOptions(field="at"))
     keying = replace(PLAIN, normal=normal)
-    with without_kernel():
-        shapes = piece.keys(keying).shapes.result()
+    shapes = piece.keys(keying).shapes.result()
     assert [shapes.why_never(record, normal=True) for record in piece.records()] == [None] * len(days)
-    assert piece.keys(keying).shapes.result() == shapes
 
 
 def test_a_slice_travels_without_what_it_was_cut_from() -> None:
@@ -174,29 +159,12 @@ def test_a_slice_travels_without_what_it_was_cut_from() -> None:
 
 @pytest.mark.parametrize("bad", [b"\xff", b"\xc3", b"\xed\xa0\x80"])
 @pytest.mark.parametrize("as_dictionary", [False, True])
-def test_text_that_is_not_utf8_is_refused_alike(bad: bytes, *, as_dictionary: bool) -> None:
+def test_text_that_is_not_utf8_is_refused(bad: bytes, *, as_dictionary: bool) -> None:
     texts = arrow.array([b"good"] * 2_000 + [b"b" + bad, b"\xa9"]).view(arrow.string())
     data = write(arrow.table({"text": texts.dictionary_encode() if as_dictionary else texts}), "parquet")
-    with without_kernel():
-        expected = key_all(cut(data), PLAIN)
-    assert str(expected).startswith("DATA-23 ")
-    assert key_all(cut(data), PLAIN) == expected
+    assert str(key_all(cut(data), PLAIN)).startswith("DATA-23 ")
 
 
 def test_a_fault_in_a_row_comes_before_one_of_the_file_behind_it() -> None:
     twice = arrow.array([[("a", 1), ("a", 2)], [("a", 1)]], arrow.map_(arrow.string(), arrow.int8()))
     assert "has the field 'a' twice" in str(key_all(cut(write(arrow.table({"m": twice}), "arrow", 1)[:-20]), PLAIN))
-
-
-@needs_kernel
-@pytest.mark.parametrize("offsets", [(0, 1, 99, 3), (0, 1, -5, 3), (0, 1, 0x7FFF_FFFF, 3)])
-@pytest.mark.parametrize("values", [["a", "b", "c"], [[1], [2], [3]]])
-def test_an_offset_leads_out_of_no_buffer(offsets: tuple[int, ...], values: list[Any]) -> None:
-    from glasslog_kernel.arrow import key_batches
-    from glasslog_kernel.table_options_and_results import Wanted
-
-    batch = arrow.record_batch({"a": values})
-    memoryview(batch.column(0).buffers()[1]).cast("B")[:16] = struct.pack("4i", *offsets)
-    made = key_batches([batch], Wanted(b"", normal=True, texts=True, record=0, meaning=0))
-    assert made is not None
-    assert (len(made.exact), made.left) == (32, {1: 1, 2: 1})

@@ -131,7 +131,8 @@ def test_index_of_rows_is_in_the_exact_record_and_says_nothing() -> None:
 
 def test_decimal_comma_is_text_that_means_a_number() -> None:
     found, _ = read("id;n;when\n1;0,5;31.12.2024\n2;1.234,75;1.1.2025\n3;7;x, y\n")
-    assert [record.row["n"] for record in found if isinstance(record.row, dict)] == ["0,5", "1.234,75", "7"]
+    stored: list[Any] = [record.row or record.meaning for record in found]
+    assert [row["n"] for row in stored] == ["0,5", "1.234,75", "7"]
     assert [record.meaning["n"] for record in found if isinstance(record.meaning, dict)] == ["0.5", "1234.75", "7"]
 
 

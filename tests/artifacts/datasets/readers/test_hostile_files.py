@@ -19,9 +19,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.records import record_digest
-from glasslog_artifacts.datasets import canonical_json, dataset_digests
-from glasslog_artifacts.datasets.canonical_json import JsonError, canonicalize
+from glasslog_artifacts.datasets import canonical_json, dataset_digests, json_parsing
 from glasslog_artifacts.datasets.dataset_digests import measure_dataset
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers import csv_reader, dispatch, lines, source_files
 from glasslog_artifacts.datasets.readers.file_roles import is_leftover
@@ -29,6 +29,10 @@ from glasslog_artifacts.datasets.readers.source_files import ByteStream, find_fi
 from glasslog_artifacts.datasets.readers.tar import TarReader, read_members, read_samples
 from glasslog_host.errors import OperatingError
 from support.example_counts import few
+
+
+def canonicalize(data: bytes) -> bytes:
+    return canonical_json.write(json_parsing.parse(data))
 
 
 def refuse(path: Path, **options: Any) -> str:
@@ -178,7 +182,7 @@ def test_json_that_has_no_form_is_refused(data: bytes, code: str) -> None:
 
 
 def test_depth_allowed_is_the_same_however_deep_the_caller_stands() -> None:
-    data = b"[" * canonical_json.DEPTH_MAX + b"]" * canonical_json.DEPTH_MAX
+    data = b"[" * json_parsing.DEPTH_MAX + b"]" * json_parsing.DEPTH_MAX
 
     def stand(depth: int) -> bytes:
         return canonicalize(data) if not depth else stand(depth - 1)

@@ -1,10 +1,9 @@
-"""Small files and samples are keyed many at once, with the kernel and without, as they are one by one (D2, D15)."""
+"""Small files and samples are keyed many at once as they are one by one (D2, D15)."""
 
 from __future__ import annotations
 
 import io
 import tarfile
-from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -15,16 +14,14 @@ from glasslog_artifacts.datasets.chunks import DigestOptions, ParsedChunk
 from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution import scheduler
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
-from glasslog_artifacts.datasets.readers import format_detection, magic_bytes, tar, whole_files
+from glasslog_artifacts.datasets.readers import format_detection, tar
 from glasslog_artifacts.datasets.readers.content_kinds import classify_file
-from glasslog_artifacts.datasets.readers.magic_bytes import is_text
 from glasslog_artifacts.datasets.readers.source_files import ByteStream, list_sources
 from glasslog_artifacts.datasets.readers.whole_files import FilesChunk, SamplesChunk
-from glasslog_artifacts.datasets.record_digests import read_bytes, read_sample
+from glasslog_artifacts.datasets.record_digests import gather_records, read_bytes
 from glasslog_artifacts.files.file_listing import SMALL_BYTES
 from glasslog_host.errors import OperatingError
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
-from support.native_switch import needs_kernel
 
 CONTENTS = st.one_of(TEXTS.map(str.encode), st.binary(max_size=8), TEXTS.map(lambda text: text.encode("utf-16")))
 PARTS = st.sampled_from(
@@ -63,21 +60,15 @@ def pack(*members: tuple[str, bytes]) -> bytes:
 @given(st.lists(CONTENTS, min_size=1, max_size=6), KEYINGS)
 def test_files_have_the_keys_of_their_records(contents: list[bytes], keying: DigestOptions) -> None:
     records = [read_bytes([data], texts=True) for data in contents]
-    assert key_all([FilesChunk("x", contents, texts=True)], keying) == key_all([ParsedChunk("x", records)], keying)
+    assert key_all([FilesChunk("x", contents, texts=True)], keying) == key_all(
+        [ParsedChunk("x", gather_records(records))], keying
+    )
 
 
 @given(st.lists(st.dictionaries(PARTS, CONTENTS, min_size=1, max_size=4), min_size=1, max_size=5), KEYINGS)
-def test_samples_have_the_keys_of_their_records(samples: list[dict[str, bytes]], keying: DigestOptions) -> None:
-    records = [read_sample({part: read_bytes([data], texts=True) for part, data in one.items()}) for one in samples]
-    assert key_all([SamplesChunk("x", samples, texts=True)], keying) == key_all([ParsedChunk("x", records)], keying)
-
-
-@pytest.mark.parametrize("count", [100, 128, 129, 300])
-def test_samples_of_many_shapes_and_parts(count: int) -> None:
-    piece = SamplesChunk(
-        "x", [{str(at): b"1"} for at in range(count)] + [{str(at): b"\0" for at in range(count)}], False
-    )
-    assert key_all([piece], PLAIN) == key_all([ParsedChunk("x", piece.records())], PLAIN)
+def test_samples_have_the_same_keys_together_as_alone(samples: list[dict[str, bytes]], keying: DigestOptions) -> None:
+    alone = [SamplesChunk("x", [sample], texts=True) for sample in samples]
+    assert key_all([SamplesChunk("x", samples, texts=True)], keying) == key_all(alone, keying)
 
 
 @pytest.mark.parametrize("most", [0, 3, 6])
@@ -140,18 +131,6 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
     assert measure() == together
 
 
-@needs_kernel
-def test_kernel_calls_text_only_what_python_does() -> None:
-    from glasslog_kernel.file_hashing import describe_files
-
-    ends = [*(bytes([byte]) for byte in range(256)), *(one.encode() for one in "é東😀"), b"\xed\xa0\x80", b"\xe6\x9d"]
-    contents = [b"", *(b"a" * size + end + more for size in range(28, 34) for end in ends for more in (b"", b"z"))]
-    digests, texts = describe_files(contents, 32)
-    assert digests == [sha256(data).digest() for data in contents]
-    for data, is_sure in zip(contents, texts, strict=True):
-        assert is_text(data[:32]) if is_sure else not (is_text(data + b"z") and data)
-
-
 @pytest.mark.parametrize(
     "names", ["a.txt b.png", "a.json b.json", "a.png b.json", "a.txt", "a.TGZ b.txt", "a.JSONL.gz b.py", "a.csv/b c"]
 )
@@ -175,13 +154,6 @@ def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
     assert (plan(1), plan(2)) == quick
 
 
-@pytest.mark.parametrize("name", ["a.txt", "a.br", "a.png", "a.gz", "a"])
-def test_known_text_is_described_without_looking_for_magic_bytes(name: str) -> None:
-    for head in [b"prose", b"<html>", *(b"x" * at + magic + b" rest" for at, magic, _ in magic_bytes._KNOWN)]:
-        if is_text(head):
-            assert whole_files._describe_whole(name, head, is_sure_text=True) == whole_files._describe_whole(name, head)
-
-
 @pytest.mark.parametrize("text", ["▁the cat", "the Ġcat", "the kit@@ ten", "the kit ##ten", "the cat sat .\n"])
 def test_each_sign_of_tokenised_text_is_found(text: str) -> None:
-    assert classify_file("a.txt", text.encode(), len(text), is_sure_text=True) == {"tokens"}
+    assert classify_file("a.txt", text.encode(), len(text)) == {"tokens"}

@@ -24,9 +24,11 @@ from glasslog.records import (
     verify_proof,
     walk,
 )
-from glasslog_artifacts.datasets.canonical_json import JsonError, canonicalize
+from glasslog_artifacts.datasets.canonical_json import write
 from glasslog_artifacts.datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
 from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter
+from glasslog_artifacts.datasets.json_parsing import parse
+from glasslog_artifacts.datasets.json_scalars import JsonError
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.csv_reader import read_table
 from glasslog_artifacts.datasets.readers.source_files import ByteStream
@@ -71,9 +73,9 @@ def _shows(proof: RecordProof, digest: bytes) -> bool:
 
 
 def run_json(data: bytes) -> None:
-    once = canonicalize(data)
+    once = write(parse(data))
     with accepted():
-        assert canonicalize(once) == once, "not canonical"
+        assert write(parse(once)) == once, "not canonical"
 
 
 def run_csv(data: bytes) -> None:
