@@ -12,11 +12,10 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import batched, chain, compress, groupby, islice, repeat
-from operator import itemgetter
+from itertools import batched, chain, groupby, islice, repeat
 from types import NoneType
 from typing import Any, NamedTuple
 
@@ -24,7 +23,8 @@ from glasslog_artifacts.datasets.json_scalars import Compose, Json, TextColumn, 
 
 _EMPTY_BYTES = 2  # in normal form, exactly "", [] and {} are this short
 
-type Outline = tuple[tuple[str, ...], tuple[type, ...]]  # an object's field names, and the types of their values
+type _Columns = dict[str, tuple[bytes, ...]]  # the written values of some objects, by field name
+type Outline = tuple[tuple[str, ...], tuple[type, ...]]  # an object's sorted field names, and the types of their values
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +99,7 @@ def rank_name(name: str) -> bytes:
 
 
 class _Group(NamedTuple):
-    """The objects of a level that have the same names in the same order, and their places among the level's objects."""
+    """The objects of a level that have the same fields: their names in canonical order, and the objects' indexes."""
 
     names: tuple[str, ...]
     places: Sequence[int]
@@ -122,8 +122,10 @@ class _Level:
             self._take_apart(values)
         elif values.size:
             self.runs.append((dict, values.size))
-            self.groups.append(_Group(tuple(values.columns), range(values.size)))
-            self.contained += chain.from_iterable(values.columns.values())
+            names = tuple(sorted(values.columns, key=rank_name))
+            self.groups.append(_Group(names, range(values.size)))
+            for name in names:
+                self.contained += values.columns[name]
 
     def _take_apart(self, values: Sequence[Json]) -> None:
         for kind, run in groupby(values, type):
@@ -134,10 +136,14 @@ class _Level:
         self.lengths += map(len, self._by_type[list])
         self.contained += chain.from_iterable(self._by_type[list])
         objects = self._by_type[dict]
-        for names, places in _find_places(list(map(tuple, objects))).items():
+        places_by_names = defaultdict[tuple[str, ...], list[int]](list)
+        for at, given_names in enumerate(map(tuple, objects)):
+            places_by_names[given_names].append(at)
+        for given_names, places in places_by_names.items():
+            names = tuple(sorted(given_names, key=rank_name))
             self.groups.append(_Group(names, places))
-            rows = map(dict.values, map(objects.__getitem__, places))
-            self.contained += chain.from_iterable(zip(*rows, strict=True))
+            alike = [objects[at] for at in places]
+            self.contained += [one[name] for name in names for one in alike]
 
     @cached_property
     def _texts(self) -> TextColumn:
@@ -165,9 +171,7 @@ class _Level:
         inner = iter(contained)
         written[list] = self._write_lists(inner)
         if self.groups:
-            writer = _ObjectWriter(self._names)
-            objects = [writer.write(group.names, _take_rows(inner, group)) for group in self.groups]
-            written[dict] = _restore_order([group.places for group in self.groups], objects)
+            written[dict] = self._write_objects(_ObjectWriter(self._names), inner)
         return self._interleave(written)
 
     def write_normal(self, contained: list[bytes], compose: Compose) -> list[bytes]:
@@ -179,13 +183,20 @@ class _Level:
         inner = iter(contained)
         written[list] = self._write_lists(inner)
         if self.groups:
-            writer = _NormalObjectWriter(self._names, compose)
-            objects = [writer.write(group, inner) for group in self.groups]
-            written[dict] = _restore_order([group.places for group in self.groups], objects)
+            written[dict] = self._write_objects(_NormalObjectWriter(self._names, compose), inner)
         return self._interleave(written)
 
     def _write_lists(self, inner: Iterator[bytes]) -> list[bytes]:
         return [b"[%b]" % b",".join(islice(inner, length)) for length in self.lengths]
+
+    def _write_objects(self, writer: _ObjectWriter | _NormalObjectWriter, inner: Iterator[bytes]) -> list[bytes]:
+        if len(self.groups) == 1:
+            return writer.write(self.groups[0], inner)
+        objects = [b""] * len(self._by_type[dict])
+        for group in self.groups:
+            for at, text in zip(group.places, writer.write(group, inner), strict=True):
+                objects[at] = text
+        return objects
 
     def _interleave(self, written: Mapping[type, Iterable[bytes]]) -> list[bytes]:
         """Put the written values of all types back into the order of the level."""
@@ -197,20 +208,16 @@ class _Level:
 
 
 class _ObjectWriter:
-    """A writer of objects that have any of some field names, and whose values are already written."""
+    """A writer of objects in canonical form, whose fields have any of ``names``."""
 
     def __init__(self, names: list[str]) -> None:
         quoted = TextColumn(names).write()
         self._templates = {name: text.replace(b"%", b"%%") + b":%b" for name, text in zip(names, quoted, strict=True)}
 
-    def write(self, names: Sequence[str], rows: Iterable[tuple[bytes, ...]]) -> list[bytes]:
-        """Return an object for each row, which has a value for each name."""
-        ranks = list(map(rank_name, names))
-        order = sorted(range(len(names)), key=ranks.__getitem__)
-        template = b"{%b}" % b",".join([self._templates[names[at]] for at in order])
-        if len(order) > 1:
-            rows = map(itemgetter(*order), rows)
-        return [template % row for row in rows]
+    def write(self, group: _Group, inner: Iterator[bytes]) -> list[bytes]:
+        """Return the objects of a group, whose written values are the next of ``inner``."""
+        template = b"{%b}" % b",".join([self._templates[name] for name in group.names])
+        return [template % row for row in _take_rows(inner, group)]
 
 
 class _NormalObjectWriter:
@@ -218,30 +225,42 @@ class _NormalObjectWriter:
 
     def __init__(self, names: list[str], compose: Compose) -> None:
         listed = b"[%b]" % b",".join(TextColumn(names).write_normal(compose))
-        self._normal_names: dict[str, str] = dict(zip(names, json.loads(listed), strict=True))
-        self._writer = _ObjectWriter(list({*names, *self._normal_names.values()}))
+        normal_names: list[str] = json.loads(listed.decode())
+        self._renamed = {name: normal for name, normal in zip(names, normal_names, strict=True) if name != normal}
+        all_names = [*names, *self._renamed.values()]
+        quoted = TextColumn(all_names).write()
+        self._prefixes = {name: b",%b:" % text for name, text in zip(all_names, quoted, strict=True)}
 
     def write(self, group: _Group, inner: Iterator[bytes]) -> list[bytes]:
-        """Return the objects of a group, whose values are the next of ``inner``."""
-        values = list(islice(inner, len(group.names) * len(group.places)))
-        rows = _take_rows(iter(values), group)
-        if not values or min(map(len, values)) > _EMPTY_BYTES:
-            return self._write_filled(group.names, rows)
-        # Objects that have the same empty fields are written together.
-        are_filled = map(_EMPTY_BYTES.__lt__, map(len, values))
-        places_by_pattern = _find_places(list(_take_rows(are_filled, group)))
-        all_rows = list(rows)
-        objects = list[list[bytes]]()
-        for pattern, places in places_by_pattern.items():
-            filled_rows = (tuple(compress(all_rows[at], pattern)) for at in places)
-            objects.append(self._write_filled(list(compress(group.names, pattern)), filled_rows))
-        return _restore_order(places_by_pattern.values(), objects)
+        """Return the objects of a group, whose written values are the next of ``inner``."""
+        size = len(group.places)
+        columns = dict(zip(group.names, batched(inner, size, strict=True), strict=False))
+        if (renamed := self._rename(columns)) is not None:
+            return self._join(renamed, size)
+        # Two names have the same normal form, so the outcome depends on which fields each object keeps.
+        objects = list[bytes]()
+        for at in range(size):
+            kept = {name: column[at : at + 1] for name, column in columns.items() if len(column[at]) > _EMPTY_BYTES}
+            objects += self._join(self._rename(kept) or kept, 1)
+        return objects
 
-    def _write_filled(self, names: Sequence[str], rows: Iterable[tuple[bytes, ...]]) -> list[bytes]:
-        normal_names = [self._normal_names[name] for name in names]
-        if len(set(normal_names)) < len(names):
-            return self._writer.write(names, rows)
-        return self._writer.write(normal_names, rows)
+    def _rename(self, columns: _Columns) -> _Columns | None:
+        """Return the columns under their normal names, in canonical order; None if these names are not distinct."""
+        if self._renamed.keys().isdisjoint(columns):
+            return columns
+        renamed = {self._renamed.get(name, name): column for name, column in columns.items()}
+        if len(renamed) < len(columns):
+            return None
+        return {name: renamed[name] for name in sorted(renamed, key=rank_name)}
+
+    def _join(self, columns: _Columns, size: int) -> list[bytes]:
+        if not columns:
+            return [b"{}"] * size
+        fields = list[list[bytes]]()
+        for name, column in columns.items():
+            prefix = self._prefixes[name]
+            fields.append([prefix + value if len(value) > _EMPTY_BYTES else b"" for value in column])
+        return [b"{%b}" % b"".join(row)[1:] for row in zip(*fields, strict=True)]  # the first field needs no comma
 
 
 def _take_rows[T](values: Iterator[T], group: _Group) -> Iterator[tuple[T, ...]]:
@@ -251,21 +270,3 @@ def _take_rows[T](values: Iterator[T], group: _Group) -> Iterator[tuple[T, ...]]
         return repeat((), size)
     columns = islice(batched(values, size, strict=True), len(group.names))
     return zip(*columns, strict=True)
-
-
-def _find_places[Key: Hashable](keys: list[Key]) -> Mapping[Key, Sequence[int]]:
-    """Return the indexes at which each distinct key occurs."""
-    places = defaultdict[Key, list[int]](list)
-    for at, key in enumerate(keys):
-        places[key].append(at)
-    return places
-
-
-def _restore_order(places: Collection[Sequence[int]], groups: Sequence[list[bytes]]) -> list[bytes]:
-    """Merge groups of values into one list, given the index of each value in that list."""
-    if len(groups) == 1:
-        return groups[0]
-    merged = [b""] * sum(map(len, groups))
-    for at, value in zip(chain.from_iterable(places), chain.from_iterable(groups), strict=True):
-        merged[at] = value
-    return merged

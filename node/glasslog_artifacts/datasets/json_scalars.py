@@ -9,7 +9,6 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal
 from functools import cached_property, partial
-from itertools import compress, count
 from math import isfinite
 from unicodedata import is_normalized
 
@@ -17,14 +16,14 @@ type Json = bool | int | float | str | list[Json] | dict[str, Json] | None
 type Compose = Callable[[str], str]  # NFC, by some version of Unicode
 
 _SEPARATOR = b"\xff"  # between joined texts, because UTF-8 never has this byte
-_ORDINARY = bytes(range(0x20, 0x80)).translate(None, b'"\\') + _SEPARATOR  # never escaped, and never replaced
+_ORDINARY = bytes(range(0x20, 0x80)) + _SEPARATOR
 _SHORT_ESCAPES = {"\b": b"\\b", "\t": b"\\t", "\n": b"\\n", "\f": b"\\f", "\r": b"\\r"}
 _CONTROL_ESCAPES = {chr(code): b"\\u%04x" % code for code in range(0x20)} | _SHORT_ESCAPES
 _OTHER_WHITE_SPACE = (
     "\t\n\v\f\r\x1c\x1d\x1e\x1f\x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
     "\u2028\u2029\u202f\u205f\u3000"
 )
-_SPACES = dict.fromkeys(_OTHER_WHITE_SPACE, b" ")
+_NORMAL_REPLACEMENTS = _CONTROL_ESCAPES | dict.fromkeys(_OTHER_WHITE_SPACE, b" ")
 _ACCENT_BEGINNING = 0xCC  # the first byte of U+0300 to U+033F, the only characters that compose with ASCII
 _BLOCK_BYTES = 1 << 16  # split at once, which bounds the memory for a text with very many runs of spaces
 _BYTE_ORDER_MARK = "\ufeff"
@@ -32,12 +31,13 @@ _BYTE_ORDER_MARK = "\ufeff"
 # of at most 20 characters keeps its digits, so it needs no match, except for -0.
 _RESPELLED = re.compile(
     rb"""
-    (?=[-0-9]) (?![-0-9]{1,20}+\Z) (?!.{41}) -? (?:0|[1-9][0-9]*+) (?:\.[0-9]++)? (?:[eE][+-]?[0-9]++)?
+    (?![-0-9]{1,20}+\Z) (?!.{41}) -? (?:0|[1-9][0-9]*+) (?:\.[0-9]++)? (?:[eE][+-]?[0-9]++)?
     | -0
     | (?i:true|false)
     """,
     re.VERBOSE,
 )
+_RESPELLED_BEGINNINGS = frozenset(b"-0123456789tTfF")
 
 
 class JsonError(ValueError):
@@ -98,9 +98,13 @@ class TextColumn:
         return _SEPARATOR.join(self.encoded)
 
     @cached_property
+    def _unusual_bytes(self) -> bytes:
+        """The control characters and those beyond ASCII. Searching them is quicker than searching all."""
+        return self._joined.translate(None, _ORDINARY)
+
+    @cached_property
     def _unusual(self) -> str:
-        """The characters that may need an escape or a replacement. Searching them is quicker than searching all."""
-        return self._joined.translate(None, _ORDINARY).decode()
+        return self._unusual_bytes.decode()
 
     @cached_property
     def _half_escaped(self) -> bytes:
@@ -114,7 +118,7 @@ class TextColumn:
     def write_normal(self, compose: Compose) -> list[bytes]:
         """Return the normal form of each text as a canonical JSON string."""
         composed = self._compose(compose)
-        joined = _collapse_spaces(composed._replace(_CONTROL_ESCAPES | _SPACES))
+        joined = _collapse_spaces(composed._replace(_NORMAL_REPLACEMENTS))
         texts = list(map(bytes.strip, self._split(joined)))
         _respell(texts)
         return add_quotes(texts)
@@ -124,19 +128,22 @@ class TextColumn:
 
     def _replace(self, replacements: Mapping[str, bytes]) -> bytes:
         joined = self._half_escaped
-        for character in filter(self._unusual.__contains__, replacements):
+        if not self._unusual_bytes:
+            return joined
+        for character in filter(self._has, replacements):
             joined = joined.replace(character.encode(), replacements[character])
         return joined
+
+    def _has(self, character: str) -> bool:
+        # Most absent characters are ruled out by a search for one byte, which is many times quicker.
+        return character.encode()[0] in self._unusual_bytes and character in self._unusual
 
     def _compose(self, compose: Compose) -> TextColumn:
         """Return the texts in NFC, without byte order marks."""
         # A text that is in NFC by this Python's Unicode is also in NFC by every earlier version, and so is each part.
         is_composed = partial(is_normalized, "NFC")
-        if (
-            _BYTE_ORDER_MARK not in self._unusual
-            and _ACCENT_BEGINNING not in self._joined
-            and is_composed(self._unusual)
-        ):
+        may_compose_with_ascii = _ACCENT_BEGINNING in self._unusual_bytes
+        if not may_compose_with_ascii and is_composed(self._unusual) and not self._has(_BYTE_ORDER_MARK):
             return self
         texts = [text.replace(_BYTE_ORDER_MARK, "") for text in self._texts]
         return TextColumn([text if is_composed(text) else compose(text) for text in texts])
@@ -160,8 +167,9 @@ def _collapse_spaces(joined: bytes) -> bytes:
 def _respell(texts: list[bytes]) -> None:
     """Replace the texts that are Booleans or numbers by their normal spelling."""
     numbers = dict[int, float]()
-    for at in compress(count(), map(_RESPELLED.fullmatch, texts)):
-        text = texts[at]
+    for at, text in enumerate(texts):
+        if not text or text[0] not in _RESPELLED_BEGINNINGS or not _RESPELLED.fullmatch(text):
+            continue
         if text.isalpha():
             texts[at] = text.lower()
         elif isfinite(number := float(text)):

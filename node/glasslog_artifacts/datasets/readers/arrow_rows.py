@@ -138,7 +138,8 @@ class ArrowRowConverter:
         self.twice = find_duplicate(names)
         if self.twice is None:
             return names
-        found = [name if name not in names[:at] else f"{name} (column {at + 1})" for at, name in enumerate(names)]
+        first = {name: at for at, name in reversed(list(enumerate(names)))}
+        found = [name if first[name] == at else f"{name} (column {at + 1})" for at, name in enumerate(names)]
         if find_duplicate(found) is not None or (self._field is not None and names.count(self._field) > 1):
             self._refuse_twice("two columns of one name", self.twice)
         return found

@@ -100,14 +100,16 @@ class CsvRowConverter:
 
 def name_columns(header: Sequence[str], void: frozenset[int]) -> tuple[str | None, ...]:
     """Return unique column names: a missing or repeated name is replaced or extended by the column's position."""
-    names = list[str | None]()
+    names, seen = list[str | None](), set[str]()
     for place, text in enumerate(header):
         if place in void:
             names.append(None)
-        elif not text:
-            names.append(f"column {place + 1}")
-        else:
-            names.append(text if text not in names else f"{text} (column {place + 1})")
+            continue
+        name = text or f"column {place + 1}"
+        if text in seen:
+            name = f"{text} (column {place + 1})"
+        names.append(name)
+        seen.add(name)
     return tuple(names)
 
 

@@ -31,10 +31,12 @@ from glasslog_artifacts.datasets.readers.source_files import (
     refuse_pointer,
 )
 from glasslog_artifacts.datasets.readers.whole_files import note_whole
-from glasslog_artifacts.datasets.record_digests import Meaning, Record, gather_records, read_file
+from glasslog_artifacts.datasets.record_digests import COLUMN_RECORDS, Meaning, Record, gather_records, read_file
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 
+_WHOLE = {"files", "unzipped"}
+_WHOLE_BYTES = 1 << 20  # of a chunk of whole archive members
 _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
 
 
@@ -57,23 +59,38 @@ def read_chunks(
 def _read_archive(name: str, reading: HashingReader, options: ReadOptions, notes: ReaderNotes) -> Iterator[Chunk]:
     from glasslog_artifacts.datasets.readers.zip_archive import open_archive
 
+    whole, size = list[Record](), 0  # members that are one record each share a chunk, because many are small
     with reading.borrow() as stream, open_archive(name, stream, options) as archive:
-        for source, form in plan_members(
-            archive, options, ReaderNotes()
-        ):  # the notes were taken during format detection
-            if form is not None:
-                with archive.open(source) as member:
-                    refuse_pointer(source.name, member.head)
+        for source, form in plan_members(archive, options, ReaderNotes()):  # format detection took the notes
+            if form is None:
+                continue
+            if whole and (form not in _WHOLE or size >= _WHOLE_BYTES or len(whole) == COLUMN_RECORDS):
+                yield ParsedChunk(name, gather_records(whole))
+                whole, size = [], 0
+            with archive.open(source) as member:
+                refuse_pointer(source.name, member.head)
+                if form in _WHOLE:
+                    whole.append(_read_whole(source.name, member, options, notes))
+                    size += member.size
+                else:
                     yield from _read(source.name, form, member, options, notes)
+    if whole:
+        yield ParsedChunk(name, gather_records(whole))
+
+
+def _read_whole(name: str, reading: InputFile, options: ReadOptions, notes: ReaderNotes) -> Record:
+    head = reading.head
+    note_whole(name, head, options, notes)
+    record = read_file(name, iter(reading.read, b""), texts=options.texts)
+    notes.contents |= classify_file(name, head, reading.size)
+    return record
 
 
 def _read(
     name: str, form: RecordFormat, reading: InputFile, options: ReadOptions, notes: ReaderNotes
 ) -> Iterator[Chunk]:
-    if form in {"files", "unzipped"}:
-        note_whole(name, head := reading.head, options, notes)
-        record = read_file(name, iter(reading.read, b""), texts=options.texts)
-        notes.contents |= classify_file(name, head, reading.size)
+    if form in _WHOLE:
+        record = _read_whole(name, reading, options, notes)
         return iter([ParsedChunk(name, gather_records([record]))])
     chunks = _read_container(name, form, reading, options, notes)
     if form == "lines" or options.field is not None or len(options.normal_fields) == 1:
