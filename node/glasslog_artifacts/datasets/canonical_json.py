@@ -166,8 +166,7 @@ class _Level:
     def write(self, contained: list[bytes], *, bare_texts: bool) -> list[bytes]:
         """Return the canonical JSON of each value, given that of the contained values."""
         written: dict[type, Iterable[bytes]] = {**self._scalars, NoneType: repeat(b"null")}
-        if self._by_type[str]:
-            written[str] = self._texts.encoded if bare_texts else self._texts.write()
+        written[str] = self._texts.encoded if bare_texts else self._texts.write()
         inner = iter(contained)
         written[list] = self._write_lists(inner)
         if self.groups:
@@ -178,8 +177,7 @@ class _Level:
         """Return the normal form of each value, given that of the contained values."""
         written: dict[type, Iterable[bytes]] = {kind: add_quotes(texts) for kind, texts in self._scalars.items()}
         written[NoneType] = repeat(b'""')
-        if self._by_type[str]:
-            written[str] = self._texts.write_normal(compose)
+        written[str] = self._texts.write_normal(compose)
         inner = iter(contained)
         written[list] = self._write_lists(inner)
         if self.groups:

@@ -78,8 +78,14 @@ def _rewrite_exponent(text: bytes) -> bytes:
 
 
 def add_quotes(texts: Sequence[bytes]) -> list[bytes]:
-    """Return each of some escaped texts as a JSON string."""
-    return [b'"%b"' % text for text in texts]
+    """Return each of some written numbers or Booleans as a JSON string."""
+    return _split_quoted(_SEPARATOR.join(texts)) if texts else []
+
+
+def _split_quoted(joined: bytes) -> list[bytes]:
+    """Return each of some joined and escaped texts as a JSON string."""
+    quoted = b'"%b"' % joined.replace(_SEPARATOR, b'"%b"' % _SEPARATOR)
+    return quoted.split(_SEPARATOR)
 
 
 class TextColumn:
@@ -113,18 +119,19 @@ class TextColumn:
 
     def write(self) -> list[bytes]:
         """Return each text as a canonical JSON string."""
-        return add_quotes(self._split(self._replace(_CONTROL_ESCAPES)))
+        if not self._texts:
+            return []
+        return _split_quoted(self._replace(_CONTROL_ESCAPES))
 
     def write_normal(self, compose: Compose) -> list[bytes]:
         """Return the normal form of each text as a canonical JSON string."""
+        if not self._texts:
+            return []
         composed = self._compose(compose)
         joined = _collapse_spaces(composed._replace(_NORMAL_REPLACEMENTS))
-        texts = list(map(bytes.strip, self._split(joined)))
+        texts = list(map(bytes.strip, joined.split(_SEPARATOR)))
         _respell(texts)
-        return add_quotes(texts)
-
-    def _split(self, joined: bytes) -> list[bytes]:
-        return joined.split(_SEPARATOR) if self._texts else []
+        return [b'"%b"' % text for text in texts]
 
     def _replace(self, replacements: Mapping[str, bytes]) -> bytes:
         joined = self._half_escaped
