@@ -129,7 +129,8 @@ def test_key_of_a_blinded_record_is_an_hmac_of_a_bucket_of_its_own() -> None:
 def test_many_records_are_blinded_as_each_alone(count: int) -> None:
     contents = [b"%d" % number * number for number in range(count)]
     digests = [record_digest("json", content) for content in contents]
-    assert BLINDING.blind_all(digests) == b"".join(map(BLINDING.blind, digests))
+    keys = [hmac.digest(BLINDING.keys[int.from_bytes(digest[:2])], digest, "sha256") for digest in digests]
+    assert BLINDING.blind_all(digests) == b"".join(keys)
 
 
 @pytest.mark.parametrize("size", [0, 31, 33])

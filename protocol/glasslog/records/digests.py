@@ -11,7 +11,7 @@ import hmac
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
-from struct import iter_unpack
+from struct import Struct
 from typing import TYPE_CHECKING
 
 from glasslog.crypto import merkle
@@ -116,17 +116,17 @@ class Blinding:
 
     def blind_all(self, digests: Sequence[bytes]) -> bytes:
         """Return the concatenated tree keys of many digests."""
+        if not digests:
+            return b""
+        # The keys are far apart in memory. In one loop of the library, the processor fetches several at once.
+        buckets = Struct(">" + "H30x" * len(digests)).unpack(b"".join(digests))
+        blocks = _REST_OF_BLOCK.join([*map(self.keys.__getitem__, buckets), b""])
         # RFC 2104, written out because ``hmac.digest`` takes twice as long.
-        of_bucket = self.keys if digests else ()
-        blocks = _REST_OF_BLOCK.join([*(of_bucket[digest[0] << 8 | digest[1]] for digest in digests), b""])
-        inners, outers = (iter_unpack("64s", blocks.translate(pad)) for pad in (_INNER, _OUTER))
-        start, keys = sha256().copy, list[bytes]()
-        for (inner,), (outer,), digest in zip(inners, outers, digests, strict=True):
-            first, second = start(), start()
-            first.update(inner + digest)
-            second.update(outer + first.digest())
-            keys.append(second.digest())
-        return b"".join(keys)
+        split_blocks = Struct("64s" * len(digests)).unpack
+        inners = split_blocks(blocks.translate(_INNER))
+        outers = split_blocks(blocks.translate(_OUTER))
+        parts = zip(inners, outers, digests, strict=True)
+        return b"".join([sha256(outer + sha256(inner + digest).digest()).digest() for inner, outer, digest in parts])
 
     def keys_root(self) -> bytes:
         """Return the RFC 9162 root over the buckets' keys."""
