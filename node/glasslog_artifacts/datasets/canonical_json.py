@@ -69,13 +69,12 @@ class JsonColumn:
             contained = level.write_normal(contained, compose)
         return contained
 
-    def list_outlines(self) -> Iterator[Outline]:
-        """Yield the distinct outlines of the values that are objects."""
+    @cached_property
+    def outlines(self) -> set[Outline]:
+        """The outlines of the values that are objects."""
         level = self._levels[0]
         types = map(type, islice(level.contained, sum(level.lengths), None))
-        for group in level.groups:
-            for row in set(_take_rows(types, group)):
-                yield group.names, row
+        return {(group.names, row) for group in level.groups for row in set(_take_rows(types, group))}
 
     def list_types(self) -> set[type]:
         """Return the types of the values."""
@@ -137,8 +136,11 @@ class _Level:
         self.contained += chain.from_iterable(self._by_type[list])
         objects = self._by_type[dict]
         places_by_names = defaultdict[tuple[str, ...], list[int]](list)
-        for at, given_names in enumerate(map(tuple, objects)):
-            places_by_names[given_names].append(at)
+        start = 0
+        for given_names, run in groupby(objects, tuple):
+            end = start + len(list(run))
+            places_by_names[given_names] += range(start, end)
+            start = end
         for given_names, places in places_by_names.items():
             names = tuple(sorted(given_names, key=rank_name))
             self.groups.append(_Group(names, places))

@@ -53,7 +53,7 @@ def _list_members(column: JsonColumn) -> Iterator[Members]:
     """Yield what ``_members`` returns for the values of a column, with few repeats."""
     if column.list_types() - {dict}:
         yield None
-    for names, types in column.list_outlines():
+    for names, types in column.outlines:
         yield _describe_fields(names, types)
 
 
