@@ -7,7 +7,7 @@ surrogate even in a field that ``--field`` leaves out, which would change what a
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 
 from glasslog_artifacts.datasets.json_scalars import Json, JsonError, write_numbers
@@ -34,7 +34,6 @@ def parse(data: bytes) -> Json:
     if len(data) > LARGE_BYTES:
         _check_items(text, 0, len(text))
     size = len(text)
-    value: Json
     try:
         # ``JSONDecoder.decode`` does the same with two regular expressions, which cost as much as a short record.
         value, end = _decode_next(text, size - len(text.lstrip(_WHITE_SPACE)))
@@ -52,6 +51,8 @@ def parse_next(text: str, at: int) -> tuple[Json, int]:
     try:
         value, end = _decode_next(text, at)
     except (json.JSONDecodeError, RecursionError) as error:
+        if isinstance(error, json.JSONDecodeError) and error.pos - at > LARGE_BYTES:
+            _check_items(text, at, error.pos)  # the text may only be incomplete, but more of it would not help
         raise _explain(error, where=False) from None
     if end - at > LARGE_BYTES:
         _check_items(text, at, end)
@@ -129,6 +130,6 @@ def _refuse_constant(word: str) -> Json:
     raise JsonError("DATA-15", f"holds {word}, which is not valid JSON")
 
 
-_decode_next = json.JSONDecoder(
+_decode_next: Callable[[str, int], tuple[Json, int]] = json.JSONDecoder(
     object_pairs_hook=make_object, parse_float=_read_float, parse_int=_read_integer, parse_constant=_refuse_constant
 ).raw_decode

@@ -1,4 +1,4 @@
-"""Deep, huge and dense records are refused or digested in bounded memory, and more records need no more (D11, D12)."""
+"""Deep, huge and dense records are refused or digested in bounded memory (D11)."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_record_beyond_a_limit_is_refused(name: str, tmp_path: Path) -> None:
     (tmp_path / name).write_bytes(REFUSED[name]())
     outcome, peak = measure(tmp_path / name)
     assert outcome == "DATA-16"
-    assert peak < 500
+    assert peak < (600 if name == "escaped.csv" else 300)  # its JSON has 96 MB
 
 
 ACCEPTED: dict[str, Callable[[], bytes]] = {

@@ -39,7 +39,8 @@ class JsonSizer:
 
     def measure_rows(self, batch: ArrowObject) -> int:
         """Return the total size of a batch's rows."""
-        return sum(batch.num_rows + self._measure(column) for column in batch.columns) - batch.num_rows
+        commas: int = batch.num_rows * max(0, batch.num_columns - 1)
+        return commas + sum(map(self._measure, batch.columns))
 
     def _measure(self, array: ArrowObject) -> int:
         """Return the total size of the values that are not null."""
