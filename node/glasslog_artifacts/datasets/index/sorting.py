@@ -11,25 +11,28 @@ from __future__ import annotations
 import tempfile
 from array import array
 from bisect import bisect_left
-from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import chain, islice
-from operator import eq, itemgetter, sub
+from operator import itemgetter, sub
 from pathlib import Path
 from struct import iter_unpack
-from typing import BinaryIO, NamedTuple
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+lazy import numpy as np
 
 from glasslog.records.proof import KEY_BYTES
 from glasslog_artifacts.datasets.readers.source_files import cannot_write_temporary
 from glasslog_host.files.file_io import cannot_read
-from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, in_order
 
 ENTRY_BYTES = 40
 RUN_KEYS = 1 << 17  # whole tiles of the order tree; also the most entries in a shard
 _SHARDS_A_RUN = 4  # small shards are combined up to this fraction of a run, so that all workers finish together
-_ONCE = (1).to_bytes(8, "big")
+_LONG_PARTS_A_RUN = 4  # parts of runs are merged again unless they average this fraction of a run
+_ENTRY = [("key", f"V{KEY_BYTES}"), ("count", ">u8")]
 
 
 def cut(packed: bytes, size: int) -> list[bytes]:
@@ -44,38 +47,28 @@ def read_prefix(key: bytes, bits: int) -> int:
 
 def sort_keys(keys: bytes) -> bytes:
     """Return sorted entries for keys: each distinct key with its count."""
-    if has_native_extension():
-        from glasslog_kernel import key_sorting_and_merkle
-
-        return key_sorting_and_merkle.sort_keys(keys)
-    by_first = [list[bytes]() for _ in range(256)]  # each bucket is then sorted within the CPU cache
-    for (key,) in iter_unpack("32s", keys):
-        by_first[key[0]].append(key)
-    found = [*chain.from_iterable(map(sorted, by_first))]
-    if any(map(eq, found, islice(found, 1, None), strict=False)):
-        return _pack(Counter(found))
-    return _ONCE.join([*found, b""])
+    entries = np.empty(len(keys) // KEY_BYTES, _ENTRY)
+    entries["key"] = np.frombuffer(keys, f"V{KEY_BYTES}")
+    entries["count"] = 1
+    return merge_entries(entries.tobytes())
 
 
 def merge_entries(entries: bytes) -> bytes:
     """Sort entries, and merge those with the same key."""
-    if has_native_extension():
-        from glasslog_kernel import key_sorting_and_merkle
+    if not entries:
+        return b""
+    # Numbers sort several times faster than strings, and the first eight bytes put nearly every key in its place.
+    # The second sort is Timsort: it takes one pass if they did, and orders the keys that share those bytes.
+    beginnings = np.frombuffer(entries, ">u8")[:: ENTRY_BYTES // 8].astype(np.uint64)
+    strings = np.frombuffer(entries, f"S{ENTRY_BYTES}").take(beginnings.argsort())
+    strings.sort(kind="stable")
 
-        return key_sorting_and_merkle.merge_entries(entries)
-    found = sorted(cut(entries, ENTRY_BYTES))  # Timsort finds the runs and merges them
-    merged = b"".join(found)
-    beginnings = memoryview(merged).cast("Q")[:: ENTRY_BYTES // 8]
-    if not any(map(eq, beginnings, beginnings[1:], strict=False)):
-        return merged
-    counts = Counter[bytes]()
-    for key, count in iter_unpack(">32sQ", merged):
-        counts[key] += count
-    return _pack(counts)
-
-
-def _pack(counts: Counter[bytes]) -> bytes:
-    return b"".join([key + count.to_bytes(8, "big") for key, count in counts.items()])
+    found = strings.view(_ENTRY)
+    is_new_key = found["key"][1:] != found["key"][:-1]
+    firsts = np.flatnonzero(np.concatenate([[True], is_new_key]))
+    merged: NDArray[np.void] = strings.take(firsts).view(_ENTRY)
+    merged["count"] = np.add.reduceat(found["count"], firsts)
+    return merged.tobytes()
 
 
 class Shard(NamedTuple):
@@ -98,9 +91,6 @@ class Runs:
 
     def add(self, entries: bytes) -> None:
         """Add a run; raises OperatingError FILE-08 if there is no room for it."""
-        column = entries[self._depth :: ENTRY_BYTES]
-        fences = array("I", [bisect_left(column, byte) for byte in range(257)])
-        self._sizes = [*map(sum, zip(self._sizes, map(sub, fences[1:], fences, strict=False), strict=True))]
         if not self._runs:
             self._first = entries
         else:
@@ -109,24 +99,15 @@ class Runs:
                 self._file.writelines((self._first, entries))
                 self._file.flush()
             self._first = b""
-        self._runs.append((self._end, fences))
+        self._note_run(self._end, entries)
         self._end += len(entries)
 
     def shards(self, workers: Executor) -> Iterator[Shard]:
         """Yield all shards in ascending order; raises OperatingError FILE-01 or FILE-08 for a temporary file."""
         if self._file is None:
             yield Shard(self._first, 8 * self._depth)
-            return
-        low = 0
-        while low < 256:
-            high, size = low + 1, self._sizes[low]
-            while high < 256 and (size + self._sizes[high]) * _SHARDS_A_RUN <= RUN_KEYS:
-                high, size = high + 1, size + self._sizes[high]
-            if size > RUN_KEYS and self._depth + 1 < KEY_BYTES:
-                yield from self._cut_further(self._read(self._file, low, high), workers)
-            elif size:
-                yield Shard(b"".join(self._read(self._file, low, high)), 8 * (self._depth + 1))
-            low = high
+        else:
+            yield from self._list_shards(self._file, workers)
 
     def close(self) -> None:
         """Delete the temporary file."""
@@ -134,7 +115,39 @@ class Runs:
             with suppress(OSError):  # a full disk fails here again
                 self._file.close()
 
+    def _note_run(self, start: int, entries: bytes) -> None:
+        column = entries[self._depth :: ENTRY_BYTES]
+        fences = array("I", [bisect_left(column, byte) for byte in range(257)])
+        self._sizes = [*map(sum, zip(self._sizes, map(sub, fences[1:], fences, strict=False), strict=True))]
+        self._runs.append((start, fences))
+
+    def _list_shards(self, file: BinaryIO, workers: Executor) -> Iterator[Shard]:
+        low = 0
+        while low < 256:
+            high, size = low + 1, self._sizes[low]
+            while high < 256 and (size + self._sizes[high]) * _SHARDS_A_RUN <= RUN_KEYS:
+                high, size = high + 1, size + self._sizes[high]
+            if size <= RUN_KEYS or self._depth + 1 == KEY_BYTES:
+                if size:
+                    yield Shard(b"".join(self._read(file, low, high)), 8 * (self._depth + 1))
+            elif size * _LONG_PARTS_A_RUN >= RUN_KEYS * len(self._runs):
+                yield from self._cut_in_place(file, low, workers)
+            else:
+                yield from self._cut_further(self._read(file, low, high), workers)
+            low = high
+
+    def _cut_in_place(self, file: BinaryIO, byte: int, workers: Executor) -> Iterator[Shard]:
+        """Split the entries with this byte by the next one, where each run's part is long enough to be a run itself.
+
+        Otherwise keys with a long common prefix would be merged and written again for each byte of it.
+        """
+        deeper = Runs(self._tmp, self._depth + 1)
+        for (start, fences), part in zip(self._runs, self._read(file, byte, byte + 1), strict=True):
+            deeper._note_run(start + fences[byte] * ENTRY_BYTES, part)
+        return deeper._list_shards(file, workers)
+
     def _cut_further(self, parts: Iterable[bytes], workers: Executor) -> Iterator[Shard]:
+        """Merge short parts into new runs, and split those by the next byte."""
         deeper = Runs(self._tmp, self._depth + 1)
         try:
             for run in in_order(

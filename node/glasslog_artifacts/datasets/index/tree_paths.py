@@ -9,15 +9,14 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
-from itertools import groupby, pairwise, starmap
-from operator import lt
+from itertools import groupby
 from struct import iter_unpack, pack
 from typing import NamedTuple
 
 from glasslog.records import Branch, Subtree, fold
 from glasslog.records.proof import KEY_BITS, KEY_BYTES, bit_of, first_difference, hash_node
 from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES, read_prefix
-from glasslog_artifacts.datasets.index.tree_hashing import fold_entries
+from glasslog_artifacts.datasets.index.tree_hashing import hash_subtrees
 
 TABLE_BITS_MAX = 16
 ROW_BYTES = 40
@@ -106,14 +105,29 @@ def find_entry(read: ReadEntries, entries: range, key: bytes) -> tuple[bytes, li
     Raises:
         ValueError: the keys do not ascend.
     """
-    if len(entries) <= _ENTRIES_AT_ONCE:
-        read = _read_once(read, entries)
     branches = list[Branch]()
-    while len(entries) > 1:
-        depth, left, right = _split(read, entries)
-        entries, other = (right, left) if bit_of(key, depth) else (left, right)
+    while len(entries) > _ENTRIES_AT_ONCE:
+        depth, entries, other = _descend(read, entries, key)
         branches.append(Branch(depth, _hash_entries(read, other)))
+
+    # The remaining entries fit in memory, so all subtrees beside the path are hashed in one call.
+    loaded = entries
+    read = _read_once(read, loaded)
+    depths = list[int]()
+    firsts = list[int]()
+    while len(entries) > 1:
+        depth, entries, other = _descend(read, entries, key)
+        depths.append(depth)
+        firsts.append(other.start - loaded.start)
+    *siblings, _ = hash_subtrees(read(loaded.start, loaded.stop), [*firsts, entries.start - loaded.start])
+    branches += map(Branch, depths, siblings, strict=True)
     return read(entries.start, entries.stop), branches
+
+
+def _descend(read: ReadEntries, entries: range, key: bytes) -> tuple[int, range, range]:
+    """Return the depth of the node above two or more entries, the entries on the key's side, and the others."""
+    depth, left, right = _split(read, entries)
+    return (depth, right, left) if bit_of(key, depth) else (depth, left, right)
 
 
 def _read_once(read: ReadEntries, entries: range) -> ReadEntries:
@@ -139,7 +153,4 @@ def _hash_entries(read: ReadEntries, entries: range, above: int = -1) -> bytes:
         if depth <= above:
             raise ValueError("the keys are not in ascending order")
         return hash_node(depth, _hash_entries(read, left, depth), _hash_entries(read, right, depth))
-    data = read(entries.start, entries.stop)
-    if not all(starmap(lt, pairwise(iter_unpack(f"{KEY_BYTES}s8x", data)))):
-        raise ValueError("the keys are not in ascending order")
-    return fold_entries(data, 0)[-32:]
+    return hash_subtrees(read(entries.start, entries.stop), [0])[0]
