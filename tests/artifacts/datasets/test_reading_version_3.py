@@ -22,11 +22,9 @@ from glasslog.detection.overlap.ngrams import decode_texts, split_words
 from glasslog.records import record_digest, unicode
 from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
-from glasslog_artifacts.datasets.ngrams.record_texts import SequenceKeying
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.datasets.readers import arrow
 from glasslog_host.errors import OperatingError
-from support.native_switch import needs_kernel
 from support.warc_files import write_warc
 
 pa: Any = import_module("pyarrow")
@@ -238,18 +236,6 @@ def test_count_says_that_records_gave_no_text(tmp_path: Path) -> None:
 def test_backslashes_outside_json_stay() -> None:
     latex = r'a "quoted" \nabla and \theta'
     assert decode_texts([latex, json.dumps([latex]), r"caf\u00e9"]) == [latex, latex, "café"]
-
-
-@needs_kernel
-def test_kernel_and_python_decode_alike() -> None:
-    from glasslog_artifacts.datasets.record_digests import read_bytes
-    from glasslog_kernel.boundary import pack
-
-    words = "one two three four five six seven eight nine"
-    texts = [ESCAPED, words, f'"{words}"', f"No {ESCAPED}", f"Not \\ud800 {words}", f'A "{words}"', f'NaN,"{words}"']
-    keying = SequenceKeying(bytes(32), 1, None)
-    records = [read_bytes([text.encode()]) for text in texts]
-    assert keying.key_packed(pack(text.encode() for text in texts), 0) == keying.key_records(records)
 
 
 def test_browser_and_python_have_the_same_table() -> None:

@@ -5,7 +5,10 @@ from __future__ import annotations
 import gzip
 import io
 import json
+import os
 import random
+import subprocess
+import sys
 import tarfile
 import zipfile
 from hashlib import sha256
@@ -25,6 +28,7 @@ from support.audit_ledger import LAB, OTHER_LAB, World, make_single_operator
 from support.example_counts import few
 from support.overlap_cases import EXAMINER, CaseFolder, change_words, find_index, make_case, make_texts, run, write_rows
 from support.paths import SPECS
+from support.waiting import PATIENCE
 
 EPOCH = sha256(b"drawn afterwards").digest()
 RULES = ("H6", "H7", "H8", "H10", "H11")
@@ -618,9 +622,14 @@ def test_leaving_out_the_questions_moves_nothing_where_they_are_drawn_after_the_
     assert ask_for(own, without, EPOCH) > 0.9
 
 
-def test_numpy_is_named_where_it_is_missing(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setitem(__import__("sys").modules, "numpy", None)
+@pytest.mark.processes
+def test_numpy_is_named_where_it_is_missing(tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text("import sys\nsys.modules['numpy'] = None\n")
     data = write_rows(tmp_path / "own.jsonl", OWN)
     words = ("attest", "dataset", data, "--source", "other", "--plain", "--index", tmp_path / "i", "--json")
-    assert run(*words)["statements"]
-    assert "[detect]" in run(*words, "--overlap", code="EXTRA-01").next_step
+    for options in ([], ["--overlap"]):
+        command = [sys.executable, "-m", "glasslog_cli", *words, *options]
+        environment = os.environ | {"PYTHONPATH": str(tmp_path)}
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        assert done.returncode != 0
+        assert all(part in done.stdout + done.stderr for part in ("EXTRA-01", "numpy", "[lab]")), done

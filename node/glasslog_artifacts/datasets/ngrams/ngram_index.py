@@ -83,7 +83,6 @@ class IndexMaker:
         *,
         answerable: bool = False,
     ) -> None:
-        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self._path, self._check = path, check
         from glasslog_artifacts.datasets.ngrams.record_texts import SequenceKeying  # lazy: slow, and rarely needed
 

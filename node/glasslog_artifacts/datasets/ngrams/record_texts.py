@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.challenge_file_formats import SEQUENCE_DOMAIN, DisclosedRecord, Part, sequence_digest
-from glasslog.detection.overlap.ngrams import decode_texts, find_texts, largest_kept, list_texts
-from glasslog.detection.overlap.text_sampling import URL_CHARACTERS_MAX, normalise_url, url_digest
+from glasslog.detection.overlap.challenge_file_formats import DisclosedRecord, Part, digest_sequences
+from glasslog.detection.overlap.ngrams import decode_texts, find_texts, list_texts
+from glasslog.detection.overlap.text_sampling import normalise_url, url_digest
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING
 from glasslog_artifacts.datasets.canonical_json import write
-from glasslog_artifacts.datasets.ngrams.ngram_hashing import Hasher, SampledNgrams, decode_packed, find_packed
+from glasslog_artifacts.datasets.ngrams.ngram_hashing import Hasher, SampledNgrams
 from glasslog_artifacts.datasets.record_digests import Record, blind_digests
 
 if TYPE_CHECKING:
-    import numpy as np
     from numpy.typing import NDArray
+
+lazy import numpy as np
+
+_KEYS_AT_ONCE = 1_024  # their Python objects then stay in the processor's cache
 
 
 def list_record_texts(record: Record) -> list[str]:
@@ -72,7 +75,6 @@ class SequenceReader:
     """An extractor of the sampled n-grams of records. ``without_text`` counts records that have no text."""
 
     def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
-        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self.hasher, self._reading = Hasher(epoch, one_in), reading
         self.without_text = 0
 
@@ -128,41 +130,20 @@ class SequenceKeying:
         """Return the n-gram keys of records that were read with ``ReadOptions.texts``."""
         reader = SequenceReader(self.epoch, self.one_in, self.reading)
         texts, _ = reader.list_texts(records)
-        numbers = reader.hasher.find(texts).numbers.tolist()
-        keys = blind_digests([sequence_digest(number, self.epoch) for number in numbers], self.blinding)
-        return self._add_urls(keys, texts, reader.sequences, reader.without_text)
-
-    def key_packed(self, texts: bytes, without_text: int) -> SequenceKeys:
-        """Return the n-gram keys of texts that the native extension extracted from records."""
-        from glasslog_kernel.key_sorting_and_merkle import key_sequences
-
-        texts = decode_packed(texts, self.reading)
-        found = find_packed(texts, self.epoch, largest_kept(self.one_in))
-        secret = b"" if self.blinding is None else self.blinding.secret
-        keys = key_sequences(found.numbers, SEQUENCE_DOMAIN + self.epoch, secret)
-        return self._add_urls(keys, _unpack_possible_urls(texts), found.seen, without_text)
-
-    def _add_urls(self, keys: bytes, texts: Iterable[str], seen: int, without_text: int) -> SequenceKeys:
+        hashes = reader.hasher.find(texts).numbers.astype(">u8").view("V8")
+        keys = list[bytes]()
+        for start in range(0, len(hashes), _KEYS_AT_ONCE):
+            digests = digest_sequences(hashes[start : start + _KEYS_AT_ONCE].tolist(), self.epoch)
+            keys.append(blind_digests(digests, self.blinding))
         urls = [url for url in map(normalise_url, texts) if url] if self.answerable else []
-        url_keys = blind_digests([url_digest(url, self.epoch) for url in urls], self.blinding)
-        return SequenceKeys(keys + url_keys, seen, without_text, len(urls))
-
-
-def _unpack_possible_urls(texts: bytes) -> Iterator[str]:
-    """Yield the short texts with ``://`` among texts in the native extension's format."""
-    at = 0
-    while at < len(texts):
-        start = at + 8
-        at = start + int.from_bytes(texts[at:start], "little")
-        if at - start <= 4 * URL_CHARACTERS_MAX and texts.find(b"://", start, at) >= 0:
-            yield texts[start:at].decode()
+        keys.append(blind_digests([url_digest(url, self.epoch) for url in urls], self.blinding))
+        return SequenceKeys(b"".join(keys), reader.sequences, reader.without_text, len(urls))
 
 
 class SequenceSet:
     """An in-memory set of sampled n-gram hashes, which takes 8 bytes per occurrence."""
 
     def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
-        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self.reader = SequenceReader(epoch, one_in, reading)
         self._found: list[NDArray[np.uint64]] = []
 
@@ -172,6 +153,4 @@ class SequenceSet:
 
     def numbers(self) -> NDArray[np.uint64]:
         """Return the distinct hashes, sorted."""
-        import numpy as np
-
         return np.unique(np.concatenate([np.zeros(0, np.uint64), *self._found]))

@@ -7,7 +7,7 @@ can only ask about n-grams that the owner's dataset contains.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import pairwise
@@ -52,7 +52,13 @@ _PUBLIC_MAX = 1_000
 
 def sequence_digest(number: int, epoch: bytes) -> bytes:
     """Return the digest of an n-gram in an index, the counterpart of a record digest (H4)."""
-    return sha256(SEQUENCE_DOMAIN + epoch + number.to_bytes(8, "big")).digest()
+    return digest_sequences([number.to_bytes(8, "big")], epoch)[0]
+
+
+def digest_sequences(hashes: Iterable[bytes], epoch: bytes) -> list[bytes]:
+    """Return the digest of each n-gram, whose hash is given as 8 big-endian bytes (H4)."""
+    prefix = SEQUENCE_DOMAIN + epoch
+    return [sha256(prefix + number).digest() for number in hashes]
 
 
 def rank(number: int, draw: bytes) -> int:

@@ -1,6 +1,6 @@
 """Split text into words and hash 8-word n-grams (specs/protocol/overlap.md, H1 to H3).
 
-This is the reference definition. ``glasslog_artifacts.datasets.ngrams.ngram_hashing`` is the batch implementation.
+``glasslog_artifacts.datasets.ngrams.ngram_hashing`` applies these definitions to the many texts of a dataset.
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ MIXING = ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1))
 _EAST = "\u3005-\u3007\u3040-\u30ff\u31f0-\u31ff\u3400-\u4dbf\u4e00-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"
 _SOUTH = "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\ua9e0-\ua9ff\uaa60-\uaa7f"
 _PIECES = f"(?P<east>[{_EAST}]+)|(?P<south>[{_SOUTH}]+)|[^{_EAST}{_SOUTH}]+"
-_BEYOND_ASCII = re.compile("[^\0-\x7f]")
 _UNSPACED = f"[{_EAST}{_SOUTH}]"
 _compile = cache(re.compile)  # lazily, because these patterns are slow to compile
 _CHARACTERS = {"east": 6, "south": 24}
@@ -69,14 +68,14 @@ _characters = _Characters()
 
 def split_words(text: str) -> list[str]:
     """Split a text into normalized words (H1)."""
-    words, at = list[str](), 0
-    while (found := _BEYOND_ASCII.search(text, at)) is not None:  # fast path for ASCII lines
-        start, end = text.rfind("\n", at, found.start()) + 1 or at, text.find("\n", found.end())
-        end = len(text) if end < 0 else end
-        words += text[at:start].lower().translate(_characters).split()
-        words += _split_line(text[start:end])
-        at = end
-    words += text[at:].lower().translate(_characters).split()
+    words = list[str]()
+    for line in text.split("\n"):  # every step is much faster on ASCII, which most lines of many texts are
+        folded = fold(line)
+        runs = folded.translate(_characters).split()
+        if folded.isascii() or _compile(_UNSPACED).search(folded) is None:
+            words += runs
+        else:
+            words += [word for run in runs for word in _split_unspaced(run)]
     return words
 
 
@@ -91,14 +90,6 @@ def classify_character(character: str) -> tuple[str, int | None]:
     return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
 
 
-def _split_line(line: str) -> list[str]:
-    folded = fold(line)
-    words = folded.translate(_characters).split()
-    if _compile(_UNSPACED).search(folded) is None:
-        return words
-    return [piece for word in words for piece in _split_unspaced(word)]
-
-
 def _split_unspaced(word: str) -> Iterator[str]:
     """Split a run of characters into words. In a script without spaces, a word starts at every character."""
     for found in _compile(_PIECES).finditer(word):
@@ -110,7 +101,12 @@ def _split_unspaced(word: str) -> Iterator[str]:
 
 def hash_word(word: str, epoch: bytes) -> int:
     """Return the 64-bit hash of a word, keyed with ``epoch``, the 32-byte hash key that both datasets use."""
-    return int.from_bytes(blake2b(word.encode(), digest_size=8, key=epoch).digest(), "big")
+    return int.from_bytes(hash_words([word], epoch), "big")
+
+
+def hash_words(words: Iterable[str], epoch: bytes) -> bytes:
+    """Return the concatenated ``hash_word`` of each word, as 8 big-endian bytes."""
+    return b"".join([blake2b(word.encode(), digest_size=8, key=epoch).digest() for word in words])
 
 
 def hash_sequence(words: Sequence[str], epoch: bytes) -> int:
