@@ -293,12 +293,21 @@ def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alo
 
 
 @pytest.mark.processes
-def test_with_only_the_node_extra_the_demo_passes_and_says_what_it_left_out(tmp_path: Path) -> None:
+def test_with_only_the_node_extra_the_demo_names_the_missing_extra_before_it_starts(tmp_path: Path) -> None:
     absent = ("numpy", "fsspec", "gguf", "huggingface_hub", "yaml", "warcio", "networkx", "pyarrow")
     (tmp_path / "sitecustomize.py").write_text(f"import sys\nsys.modules.update(dict.fromkeys({absent}))\n")
-    value, told = run_demo(tmp_path / "kept", PYTHONPATH=str(tmp_path))
-    assert value.keys() == RELEASED_FIELDS
-    assert "needs NumPy" in told
+    done = subprocess.run(
+        [sys.executable, "-m", "glasslog_cli", "demo", "--once", "--keep", tmp_path / "kept"],
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=PATIENCE,
+        env=os.environ | {"PYTHONPATH": str(tmp_path)},
+    )
+    assert done.returncode != 0
+    assert "EXTRA-01" in done.stderr
+    assert "[lab]" in done.stderr
+    assert not (tmp_path / "kept").exists()
 
 
 @pytest.mark.parametrize(

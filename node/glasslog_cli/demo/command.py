@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 import tempfile
 import time
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated
 
@@ -63,6 +64,8 @@ def command(
         if not _run_watermark_demo(validators, keep, screen, tell, as_json=as_json):
             sys.exit(EXIT_FAILED)
         return
+    if location is None and find_spec("numpy") is None:
+        raise OperatingError("EXTRA-01", "the demo needs numpy for its datasets and models", advise_extra("lab"))
     folder = _folder(keep)
     attempts, scene = trio.run(_run, location, validators, folder, tamper, once or tamper or as_json, screen)
     passed = scene.held and all(attempt.caught for attempt in attempts)

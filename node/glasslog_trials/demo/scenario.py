@@ -6,7 +6,6 @@ import json
 import time
 from dataclasses import asdict, dataclass
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +14,6 @@ import trio
 from glasslog_api.audit_log import audit
 from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import advise_extra
 from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, open_command_server, run, submit
 from glasslog_trials.demo.lineage_trace import DemoLineage, follow
 from glasslog_trials.demo.model_family import ModelFamily
@@ -86,7 +84,7 @@ class DemoResult:
 
 def create_network(folder: Path, validators: int, model: Location | None) -> Testnet:
     """Create the demo's testnet. The second lab and the publisher are only for the language models."""
-    more = int(model is None and find_spec("numpy") is not None)
+    more = int(model is None)
     now = time.time_ns() // 1_000_000
     return new_testnet(folder, validators=validators, labs=1 + more, time_ms=now, explorer=True, publishers=more)
 
@@ -107,13 +105,7 @@ async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: S
     if model is not None:
         published = await _attest(testnet, model, screen)
     else:
-        if testnet.relays:
-            story, published, family = await _train_beside_family(fleet, folder, screen)
-        else:
-            story, published = await _train(fleet, folder, screen)
-            screen.tell("")
-            screen.tell("The rest of the demo, with language models, needs NumPy:")
-            screen.command(advise_extra("lab"))
+        story, published, family = await _train_beside_family(fleet, folder, screen)
         model = as_location(story.trained.weights)
     await fleet.wait_for_size(published.checkpoint, PATIENCE_SECONDS)
     validators = [await _ask(fleet, node) for node in testnet.validators]
