@@ -1,11 +1,13 @@
-"""Hash BLAKE3 subtrees with NumPy: the reference for the native extension, and the fallback without it (C8).
+"""Hash BLAKE3 subtrees with NumPy, because the blake3 package hashes only complete inputs (custody.md, C8).
 
 An array of words has one row per word and one column per chunk or node, so each operation serves many chunks.
+A compiler such as Numba would be faster, but every training environment would have to install it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import accumulate
 
 import numpy as np
 from numpy.typing import NDArray
@@ -13,13 +15,17 @@ from numpy.typing import NDArray
 type _Words = NDArray[np.uint32]
 
 _CHUNK, _BLOCK = 1024, 64
-_PASS_BYTES = 4096 * _CHUNK  # hashed at once, which bounds the memory
+_PASS_BYTES = 32 << 20  # reduced to subtrees at once, which bounds the memory
+_BATCH_CHUNKS = 4096  # hashed side by side; with more, the state would leave the processor's cache
 _START, _END, _PARENT, _ROOT = 1, 2, 4, 8
 _IV = np.array(
     [[0x6A09E667, 0xBB67AE85, 0x3C6EF372, 0xA54FF53A, 0x510E527F, 0x9B05688C, 0x1F83D9AB, 0x5BE0CD19]], np.uint32
 ).T
 _PERMUTATION = np.array([2, 6, 3, 10, 7, 0, 4, 13, 1, 11, 12, 5, 9, 14, 15, 8])
-_TURNS = [np.roll(np.arange(4), -places) for places in range(4)]
+_MIXING_ORDER = np.array([0, 2, 4, 6, 1, 3, 5, 7, 8, 10, 12, 14, 9, 11, 13, 15])  # of a round's message words
+_SCHEDULE = list(accumulate(range(6), lambda order, _: _PERMUTATION[order], initial=_MIXING_ORDER))
+# A rotation to the right is two shifts. As arrays, the distances need no conversion in each call.
+_ROTATIONS = {bits: (np.array(bits, np.uint32), np.array(32 - bits, np.uint32)) for bits in (16, 12, 8, 7)}
 
 
 def hash_subtrees(data: bytes | memoryview, first: int) -> bytes:
@@ -69,10 +75,19 @@ def _hash_chunks(data: bytes | memoryview, first: int) -> _Words:
     size = min(len(data), _CHUNK)
     padded = data if size == _CHUNK else bytes(data).ljust(_CHUNK, b"\0")
     blocks = np.frombuffer(padded, "<u4").reshape(-1, _CHUNK // _BLOCK, 16)
-    values, counters = _IV, np.arange(first, first + len(blocks), dtype=np.uint64)
+    counters = np.arange(first, first + len(blocks), dtype=np.uint64)
+    batches = -(-len(blocks) // _BATCH_CHUNKS)  # of equal size, because a narrow batch has a wide one's overhead
+    parts = zip(np.array_split(blocks, batches), np.array_split(counters, batches), strict=True)
+    return np.hstack([_hash_batch(some_blocks, some_counters, size) for some_blocks, some_counters in parts])
+
+
+def _hash_batch(blocks: _Words, counters: NDArray[np.uint64], size: int) -> _Words:
+    """Return the chaining values of chunks with ``size`` bytes each. ``blocks`` is indexed by chunk, block and word."""
+    values = _IV
     for at in range(0, size, _BLOCK):
         flags = (_START if at == 0 else 0) | (_END if at + _BLOCK >= size else 0)
-        values = _compress(values, blocks[:, at // _BLOCK].copy().T.copy(), counters, min(_BLOCK, size - at), flags)
+        block = blocks[:, at // _BLOCK].copy().T.copy()  # transposing is faster once the words are close together
+        values = _compress(values, block, counters, min(_BLOCK, size - at), flags)
     return values
 
 
@@ -81,25 +96,48 @@ def _hash_parents(left: _Words, right: _Words, flags: int = 0) -> _Words:
 
 
 def _compress(values: _Words, block: _Words, counters: NDArray[np.uint64], size: int, flags: int) -> _Words:
-    state = np.empty((16, block.shape[1]), np.uint32)
-    state[:8], state[8:12], state[14], state[15] = values, _IV[:4], size, flags
-    state[12], state[13] = counters.astype(np.uint32), (counters >> np.uint64(32)).astype(np.uint32)
-    a, b, c, d = state.reshape(4, 4, -1)
-    for _ in range(7):
-        for half, turn in ((0, 1), (8, -1)):  # the columns, then the diagonals
-            for words, first, second in ((block[half : half + 8 : 2], 16, 12), (block[half + 1 : half + 8 : 2], 8, 7)):
-                a += b
-                a += words
-                _xor_and_rotate(d, a, first)
-                c += d
-                _xor_and_rotate(b, c, second)
-            b, c, d = b.take(_TURNS[turn], 0), c.take(_TURNS[2], 0), d.take(_TURNS[-turn], 0)
-        block = block.take(_PERMUTATION, 0)
-    return np.concatenate([a ^ c, b ^ d])
+    """Apply BLAKE3's compression function to each column."""
+    # The state has four groups of four words. The diagonal step needs the groups b, c and d turned by 1, 2 and 3 words.
+    # Each has spare rows on one side, so that turning copies only the words that wrap around.
+    state = np.empty((24, block.shape[1]), np.uint32)
+    a, b, c, d, scratch = state[:4], state[4:9], state[9:15], state[15:20], state[20:]
+    columns = a, b[:4], c[:4], d[1:]
+    diagonals = a, b[1:], c[2:], d[:4]
+    a[:] = values[:4]
+    b[:4] = values[4:]
+    c[:4] = _IV[:4]
+    d[1] = counters.astype(np.uint32)
+    d[2] = (counters >> np.uint64(32)).astype(np.uint32)
+    d[3] = size
+    d[4] = flags
+    for order in _SCHEDULE:
+        words = block.take(order, axis=0)
+        _mix(columns, words[0:4], words[4:8], scratch)
+        b[4] = b[0]
+        c[4:] = c[:2]
+        d[0] = d[4]
+        _mix(diagonals, words[8:12], words[12:16], scratch)
+        b[0] = b[4]
+        c[:2] = c[4:]
+        d[4] = d[0]
+    return np.concatenate([a ^ c[:4], b[:4] ^ d[1:]])
 
 
-def _xor_and_rotate(words: _Words, other: _Words, bits: int) -> None:
-    words ^= other
-    low = words >> bits
-    words <<= 32 - bits
-    words |= low
+def _mix(groups: tuple[_Words, _Words, _Words, _Words], first: _Words, second: _Words, scratch: _Words) -> None:
+    """Apply BLAKE3's function G four times, in place."""
+    a, b, c, d = groups
+    for words, d_bits, b_bits in ((first, 16, 12), (second, 8, 7)):
+        a += b
+        a += words
+        d ^= a
+        _rotate(d, d_bits, scratch)
+        c += d
+        b ^= c
+        _rotate(b, b_bits, scratch)
+
+
+def _rotate(words: _Words, bits: int, scratch: _Words) -> None:
+    right, left = _ROTATIONS[bits]
+    np.right_shift(words, right, scratch)
+    words <<= left
+    words |= scratch

@@ -60,7 +60,6 @@ _OWN = (
     "glasslog_api",
     "glasslog_artifacts",
     "glasslog_host",
-    "glasslog_kernel",
     "glasslog_lab",
     "glasslog_reader",
 )

@@ -9,12 +9,11 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable
-from types import ModuleType
 from typing import TYPE_CHECKING
 
 from blake3 import blake3
 
-from glasslog_host.native_extension import has_native_extension
+lazy from glasslog_lab.recorder._blake3_numpy import hash_subtrees, merge_subtrees  # a single rank needs no NumPy
 
 if TYPE_CHECKING:
     from collections.abc import Buffer
@@ -39,7 +38,7 @@ def summarize(data: Buffer, offset: int, total: int) -> bytes:
     else:
         low, high = _find_whole_chunks(offset, end)
         inner = view[low - offset : high - offset]
-        values = _choose_hasher().hash_subtrees(inner, low // _CHUNK) if inner else b""
+        values = hash_subtrees(inner, low // _CHUNK) if inner else b""
         body = b"".join([view[: low - offset], values, view[high - offset :]])
     summary = _HEADER.pack(offset, end, total) + body
     return summary + blake3(summary).digest(_CHECKSUM)
@@ -58,7 +57,7 @@ def combine(summaries: Iterable[bytes], total: int) -> bytes:
         return ranges[0][2]
     if total <= _CHUNK:
         return blake3(b"".join(body for _, _, body in ranges)).digest()
-    hasher, starts, values, shared = _choose_hasher(), list[int](), list[bytes](), dict[int, bytes]()
+    starts, values, shared = list[int](), list[bytes](), dict[int, bytes]()
     for start, end, body in ranges:
         low, high = _find_whole_chunks(start, end)
         tail = len(body) - (end - high)
@@ -68,9 +67,9 @@ def combine(summaries: Iterable[bytes], total: int) -> bytes:
         starts += _list_subtrees(low // _CHUNK, high // _CHUNK)
         values += [body[at : at + _VALUE] for at in range(low - start, tail, _VALUE)]
     subtrees = dict(zip(starts, values, strict=True))
-    subtrees |= {chunk: hasher.hash_subtrees(content, chunk) for chunk, content in shared.items()}
+    subtrees |= {chunk: hash_subtrees(content, chunk) for chunk, content in shared.items()}
     starts = sorted(subtrees)
-    return bytes(hasher.merge_subtrees(b"".join(subtrees[chunk] for chunk in starts), starts))
+    return merge_subtrees(b"".join(subtrees[chunk] for chunk in starts), starts)
 
 
 def _parse(summary: bytes, total: int) -> tuple[int, int, bytes]:
@@ -98,14 +97,3 @@ def _list_subtrees(chunk: int, end: int) -> list[int]:
         fitting = 1 << (end - chunk).bit_length() - 1
         chunk += min(fitting, chunk & -chunk or fitting)
     return starts
-
-
-def _choose_hasher() -> ModuleType:
-    """Return the module with ``hash_subtrees`` and ``merge_subtrees``; the blake3 library offers neither."""
-    if has_native_extension():
-        from glasslog_kernel import blake3_subtrees
-
-        return blake3_subtrees
-    from glasslog_lab.recorder import _blake3_numpy
-
-    return _blake3_numpy

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
 EXIT_UNRECORDED = 3
-_RECORDER_PACKAGES = "glasslog", "glasslog_lab", "glasslog_kernel", "blake3"  # glasslog's others are beside these
+_RECORDER_PACKAGES = "glasslog", "glasslog_lab", "blake3"  # glasslog's others are beside these
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
 _SAVERS = (
     "safetensors.torch",

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 import glasslog_lab
-from glasslog_host.native_extension import has_native_extension
 from glasslog_lab.recorder.launch import SEARCH, launch_environment
 from support.lab_environment import create_environment
 from support.waiting import PATIENCE
@@ -26,14 +25,13 @@ print(json.dumps({
 """
 RECORD = """
 import array, sys
-from glasslog_host.native_extension import has_native_extension
 from glasslog_lab.recorder import Memory, Recorder
 weights = array.array("d", [0, 0])
 tensors = [Memory("line", "F64", (2,), weights)]
 with Recorder("records").begin(tensors) as recorder:
     weights[0] += 1
     recorder.step(tensors)
-print(recorder.steps, has_native_extension(), sys.modules["glasslog_lab"].__file__)
+print(recorder.steps, sys.modules["glasslog_lab"].__file__)
 """
 
 
@@ -79,9 +77,9 @@ def test_the_training_finds_the_same_packages_as_without_record(python, plain, r
     assert (json.loads(found)["optional"], errors) == ([], "")
 
 
-def test_the_recorder_and_its_native_extension_need_no_package_of_the_training(python, recording):
+def test_the_recorder_needs_no_package_of_the_training(python, recording):
     printed, errors = run(python, recording, RECORD)
-    assert printed.split()[:2] == ["1", str(has_native_extension())]
+    assert printed.split()[0] == "1"
     assert errors == ""
 
 
@@ -89,7 +87,7 @@ def test_another_glasslog_in_the_trainings_environment_does_not_replace_the_reco
     for name in ("glasslog", "glasslog_lab"):
         (find_site(python) / f"{name}.py").write_text("raise ImportError('another release')")
     printed, errors = run(python, recording, RECORD)
-    assert Path(printed.split()[2]) == Path(glasslog_lab.__file__).resolve()
+    assert Path(printed.split()[1]) == Path(glasslog_lab.__file__).resolve()
     assert errors == ""
 
 

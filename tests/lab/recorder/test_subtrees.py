@@ -1,65 +1,41 @@
-"""Summaries of byte ranges combine into the BLAKE3 of the whole, with NumPy and with the native extension (C8)."""
+"""Summaries of byte ranges combine into the BLAKE3 of the whole (C8)."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator
-from contextlib import nullcontext
-from functools import cache
 from itertools import pairwise
 
 import numpy as np
 import pytest
 from blake3 import blake3
 
-from glasslog_lab.recorder import _blake3_numpy
 from glasslog_lab.recorder._subtrees import combine, summarize
-from support.native_switch import needs_kernel, without_kernel
 
 DATA = memoryview(blake3(b"weights").digest(9 << 20))
-
-
-@pytest.fixture(params=["numpy", pytest.param("native", marks=needs_kernel)])
-def hasher(request: pytest.FixtureRequest) -> Iterator[str]:
-    with without_kernel() if request.param == "numpy" else nullcontext():
-        yield request.param
 
 
 def split(total: int, cuts: list[int]) -> list[bytes]:
     return [summarize(DATA[start:end], start, total) for start, end in pairwise([0, *sorted(cuts), total])]
 
 
-@pytest.mark.extended
-def test_subtrees_of_random_splits_combine_to_the_blake3_digest(hasher: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    # NumPy is slow on small inputs, so it gets fewer sizes, and each distinct call is computed once.
-    hash_once, merge_once = cache(_blake3_numpy.hash_subtrees), cache(_blake3_numpy.merge_subtrees)
-    monkeypatch.setattr(_blake3_numpy, "hash_subtrees", hash_once)
-    monkeypatch.setattr(_blake3_numpy, "merge_subtrees", lambda values, starts: merge_once(values, tuple(starts)))
-    draw = random.Random(4)
-    for _ in range(2_000):
+@pytest.mark.parametrize("rounds", [15, pytest.param(500, marks=pytest.mark.extended)])
+def test_subtrees_of_random_splits_combine_to_the_blake3_digest(rounds: int) -> None:
+    draw = random.Random(rounds)
+    for _ in range(rounds):
         total = draw.choice([0, 1, 700, 1024, 1025, 2048, 3 * 1024 + 64, 8 * 1024, 11 * 1024 + 1])
-        if hasher == "native" and draw.random() < 0.8:
+        if draw.random() < 0.5:
             total = draw.randrange(1 << draw.randrange(10, 21))
-        cuts = [draw.randint(0, total) for _ in range(draw.choice([0, 1, 1, 2, 3, 7, 63]))]
+        cuts = [draw.randint(0, total) for _ in range(draw.choice([0, 1, 1, 2, 3, 7]))]
         summaries = split(total, [cut - cut % draw.choice([1, 4, 1024]) for cut in cuts])
         draw.shuffle(summaries)
         assert combine(summaries, total) == blake3(DATA[:total]).digest(), (total, cuts)
 
 
-@pytest.mark.usefixtures("hasher")
 def test_a_range_of_several_passes_has_a_small_summary() -> None:
     total = len(DATA) - 1
     summaries = split(total, [3 * 1024 + 1])
     assert combine(summaries, total) == blake3(DATA[:total]).digest()
     assert max(map(len, summaries)) < 4096
-
-
-@needs_kernel
-def test_both_implementations_agree_where_the_chunk_counter_passes_32_bits() -> None:
-    arguments = DATA[: 70 * 1024], (1 << 42) - 35 * 1024, 1 << 43
-    with without_kernel():
-        expected = summarize(*arguments)
-    assert summarize(*arguments) == expected
 
 
 def test_typed_and_empty_arrays_are_read_as_bytes() -> None:

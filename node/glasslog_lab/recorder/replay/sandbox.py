@@ -45,7 +45,7 @@ _SYSTEM = (
     "/etc/hosts",
     "/sys/devices/system/cpu",
 )
-_PACKAGES = "glasslog", "glasslog_artifacts", "glasslog_host", "glasslog_lab", "glasslog_kernel", "blake3"
+_PACKAGES = "glasslog", "glasslog_artifacts", "glasslog_host", "glasslog_lab", "blake3"
 _OTHERWISE = "or give your own wrapper with --sandbox COMMAND"
 
 
