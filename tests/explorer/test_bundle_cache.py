@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.crypto import merkle
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding import codec
 from glasslog.encoding.statement import STATEMENT_TYPE
@@ -97,16 +98,41 @@ def make_cache():
     return BundleCache(lambda leaf: decoded.append(leaf) or read_entry(leaf)), decoded
 
 
+def get(cache, leaves):
+    return cache.get(merkle.hash_leaves(leaves), lambda: leaves)
+
+
+def test_a_node_reads_each_bundle_once_for_its_head_tail_and_range(tmp_path):
+    bundles = [[make_leaf(codec.encode(number))] * TILE_WIDTH for number in range(2 * SMALL // TILE_WIDTH)]
+    read = []
+
+    def update(size):
+        update_index(
+            tmp_path,
+            size,
+            lambda number: read.append(number) or bundles[number],
+            with_tail=True,
+            is_validated=True,
+            read_hashes=lambda number: merkle.hash_leaves(bundles[number]),
+        )
+
+    update(SMALL + 2 * TILE_WIDTH)
+    assert read == list(range(18))
+    read.clear()
+    update(2 * SMALL)
+    assert read == list(range(17, 32))  # the head's last leaf shows that the index belongs to this log
+
+
 def test_a_large_range_reuses_the_results_of_its_small_ranges():
     cache, decoded = make_cache()
     leaves = [make_leaf(codec.encode(number)) for number in range(LARGE // TILE_WIDTH)]
-    first, second = ([cache.get([leaf]) for leaf in leaves] for _ in range(2))
-    assert (second, decoded, len(set(first))) == (first, leaves, len(leaves))
+    first, second = ([get(cache, [leaf]) for leaf in leaves] for _ in range(2))
+    assert (second, decoded, len(set(map(repr, first)))) == (first, leaves, len(leaves))
 
 
 def test_the_same_bytes_in_other_leaves_have_another_result():
     cache, leaf = make_cache()[0], make_leaf(b"\x01")
-    assert cache.get([leaf, b""]) != cache.get([leaf[:-1], leaf[-1:]])
+    assert get(cache, [leaf, b""]) != get(cache, [leaf[:-1], leaf[-1:]])
 
 
 def test_old_and_very_large_results_are_not_kept(monkeypatch):
@@ -114,5 +140,5 @@ def test_old_and_very_large_results_are_not_kept(monkeypatch):
     cache, decoded = make_cache()
     first, large = b"first", make_leaf(b"\x01")
     for leaf in (first, large, large, *(b"%d" % number for number in range(1_000)), first):
-        cache.get([leaf])
+        get(cache, [leaf])
     assert (decoded.count(first), decoded.count(large)) == (2, 2)

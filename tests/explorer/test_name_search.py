@@ -15,8 +15,15 @@ import pytest
 from explorer.indexed_logs import bundles_of, grow
 from explorer.javascript import ask
 from explorer.named_log import attest_model, make_named_log
-from glasslog.ledger.entry import number_entry, read_entry
-from glasslog.search_index.name_lists import Named, collect_names, list_name_paths, make_name_list, post_names
+from glasslog.ledger.entry import number_entry
+from glasslog.search_index.name_lists import (
+    Named,
+    collect_names,
+    list_name_paths,
+    make_name_list,
+    post_names,
+    read_named,
+)
 from glasslog.search_index.name_matching import Grade, parse_query
 from glasslog.search_index.shards import LARGE, Range
 from glasslog_store.site.search_index import check_index, update_index
@@ -160,7 +167,7 @@ def test_version_1_of_the_lists_never_changes(indexed: Site) -> None:
     assert data.startswith(b"glasslog/search-names/v1\n1 m 00\n")
     assert all(row in data for row in (b"\nnorthern m 00\n", b"\ndistilled p 00\n", b"\nacme p 00\n"))
     assert sha256(data).hexdigest()[:16] == "1765e5dabe67fbbb"
-    span, words = Range(LARGE, LARGE), collect_names(indexed.leaves[:256], list(map(read_entry, indexed.leaves[:256])))
+    span, words = Range(LARGE, LARGE), collect_names(filter(None, map(read_named, indexed.leaves[:256])))
     postings = [posting for bundle in (511, 256) for posting in post_names(span, bundle, words)]
     assert list_name_paths(span)[ord("g") % 16] == "index/65536/1/names-v1-7"
     assert b"\ngpt m 00ff\n" in make_name_list(b"".join(row for number, row in postings if number == 7))

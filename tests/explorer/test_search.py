@@ -16,13 +16,12 @@ from explorer.javascript import ask
 from explorer.search_log import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
 from glasslog.crypto import merkle
 from glasslog.encoding import codec
-from glasslog.ledger.entry import read_entry
 from glasslog.search_index.attested_index_lists import IndexHead
-from glasslog.search_index.search_keys import list_terms
 from glasslog.search_index.shards import LARGE, SMALL, make_paths
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_store.site.search_index import IndexState, update_index
 from support.audit_ledger import LAB, OTHER_LAB, World
+from support.search_terms import list_terms
 
 Json = dict[str, Any]
 Files = dict[str, bytes | None]
@@ -180,7 +179,7 @@ def rename(forged: Files) -> Files:
 
 
 def mark_of_id(leaf: bytes) -> bytes:
-    return next(mark for mark in list_terms(leaf, read_entry(leaf)) if mark[6] == 2)
+    return next(mark for mark in list_terms(leaf) if mark[6] == 2)
 
 
 def refusal_of(visit: Json) -> tuple[str, str | None] | None:

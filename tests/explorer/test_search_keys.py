@@ -11,10 +11,11 @@ from hypothesis import strategies as st
 from explorer.javascript import ask
 from explorer.search_log import fill
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement, from_json
-from glasslog.ledger.entry import number_entry, read_entry
+from glasslog.ledger.entry import number_entry
 from glasslog.rule_versions import NEWEST
-from glasslog.search_index.search_keys import list_terms, list_words
+from glasslog.search_index.search_keys import list_words
 from support.audit_ledger import LAB, World
+from support.search_terms import list_terms
 
 ODD = "aZbY09 -_.éÉßİ\u0131\u017f\u00d7Σςάёй\u0301\u200f\ufeff\uff21\uff41通ー・한\U00020000\U0001f917"
 names = st.text(ODD, max_size=12) | st.text()
@@ -51,8 +52,8 @@ def test_keys_are_equal() -> None:
     collect()
     found = ask("keys", {"leaves": [leaf.hex() for leaf in leaves], "names": []})["marks"]
     for leaf, marks in zip(leaves, found, strict=True):
-        assert set(marks) == {mark.hex() for mark in list_terms(leaf, read_entry(leaf))}, leaf.hex()
-    assert {mark[6] for leaf in world.leaves for mark in list_terms(leaf, read_entry(leaf))} == set(range(8))
+        assert set(marks) == {mark.hex() for mark in list_terms(leaf)}, leaf.hex()
+    assert {mark[6] for leaf in world.leaves for mark in list_terms(leaf)} == set(range(8))
 
 
 def test_words_are_equal_for_every_character_and_a_name_finds_itself() -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import lru_cache, partial
 from hashlib import sha256
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
@@ -20,6 +21,7 @@ from glasslog.encoding import codec
 from glasslog.encoding.codec import ArrayReader
 from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
+from glasslog.ledger.entry import read_entry, read_valid_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.attested_index_lists import (
@@ -33,14 +35,24 @@ from glasslog.search_index.attested_index_lists import (
     list_path,
     read_attested_tail,
 )
-from glasslog.search_index.name_lists import list_name_paths
-from glasslog.search_index.shards import LARGE, SMALL, TAIL_FOLDER, Range, cut_ranges, cut_tail, make_paths
+from glasslog.search_index.name_lists import list_name_paths, make_name_list, post_names
+from glasslog.search_index.shards import (
+    LARGE,
+    SMALL,
+    TAIL_FOLDER,
+    Range,
+    cut_ranges,
+    cut_tail,
+    make_paths,
+    make_rows,
+    post_terms,
+)
 from glasslog_host.errors import StoreError
 from glasslog_host.files.checked_folder import CHECKSUMS, CheckedFolder, compute_checksum, format_checksums
 from glasslog_host.files.file_io import describe_os_error, replace_file, sync_folder
 from glasslog_host.files.node_owner import find_node_owner, make_folder, open_or_create
 from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
-from glasslog_store.site.index_steps import REFERENCE_STEPS, IndexSteps, choose_steps
+from glasslog_store.site.bundle_cache import BundleCache, BundleKeys
 
 type ReadBundle = Callable[[int], Sequence[bytes]]
 """A function that returns the verified leaves of the entry bundle with a given number."""
@@ -52,12 +64,15 @@ type Progress = Callable[[int, int], None]
 """A progress callback, called with the number of leaves done and the total."""
 
 _MEMORY_BYTES = 16 << 20  # for postings, and again for rows; the excess spills to a temporary file
+_ORDINARY_BUNDLE_BYTES_MAX = 1 << 20  # a larger entry bundle may have too many keys for the cache
 _LIST_BYTES_MAX = 1 << 26
 _SUMMARY, _SUMMARY_BYTES_MAX = "summary", 256
 _UNFINISHED = "index/.unfinished"
 _SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
 _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE}|tail)/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
+_CACHE = BundleCache(read_entry)
+_CACHE_FOR_VALID_LEAVES = BundleCache(read_valid_entry)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,10 +134,47 @@ class _ShardBuffers:
             yield b"".join([*pieces, buffer])
 
 
+class _Bundles:
+    """The entry bundles of a log of ``size`` leaves, with their leaf hashes and search keys."""
+
+    def __init__(self, size: int, read_bundle: ReadBundle, read_hashes: ReadHashes, cache: BundleCache) -> None:
+        self._size = size
+        self._read_hashes = read_hashes
+        self._cache = cache
+        self._read_bundle = lru_cache(1)(read_bundle)  # consecutive steps often need the same bundle
+
+    def read(self, bundle: int) -> Sequence[bytes]:
+        """Return exactly a bundle's leaves below ``size``.
+
+        Index files are immutable, so an index built from too few leaves would stay wrong.
+        """
+        leaves, width = self._read_bundle(bundle), tile_width(self._size, 0, bundle)
+        if len(leaves) < width:
+            raise ValueError(f"entry bundle {bundle} has {len(leaves)} leaves where {width} are needed")
+        return leaves[:width]
+
+    def read_and_cache(self, bundle: int) -> Sequence[bytes]:
+        """Return ``read``, and cache the keys of a recent full bundle, so that its ranges need not read it again."""
+        leaves = self.read(bundle)
+        is_recent = self._size - bundle * TILE_WIDTH <= LARGE
+        is_ordinary = len(leaves) == TILE_WIDTH and sum(map(len, leaves)) <= _ORDINARY_BUNDLE_BYTES_MAX
+        # Without stored hashes, a range has to read the bundle to find its keys in the cache.
+        if is_recent and is_ordinary and (hashes := self._read_hashes(bundle)):
+            self.find_keys(bundle, hashes)
+        return leaves
+
+    def hash_leaves(self, bundle: int) -> bytes:
+        """Return the leaf hashes of a full bundle."""
+        return self._read_hashes(bundle) or merkle.hash_leaves(self.read(bundle))
+
+    def find_keys(self, bundle: int, hashes: bytes | None = None) -> BundleKeys:
+        """Return the search keys of a full bundle. ``hashes`` is its ``hash_leaves``, if the caller has that."""
+        return self._cache.get(hashes or self.hash_leaves(bundle), partial(self.read, bundle))
+
+
 def _make_range(
     span: Range,
-    read_bundle: ReadBundle,
-    steps: IndexSteps,
+    find_keys: Callable[[int], BundleKeys],
     on_shard: Callable[[int, bytes], None] | None = None,
     on_name_list: Callable[[str, bytes], None] | None = None,
 ) -> RangeSummary:
@@ -137,36 +189,22 @@ def _make_range(
         postings, rows = _ShardBuffers(span.shards, for_postings), _ShardBuffers(span.shards, for_rows)
         names = _ShardBuffers(len(name_paths), for_names)
         for bundle in span.bundles:
-            keys = steps.cache.get(read_bundle(bundle))
-            postings.add(steps.post_terms(span, bundle, keys.terms))
+            keys = find_keys(bundle)
+            for run in keys.terms:
+                postings.add(post_terms(span, bundle, run))
             if name_paths:
-                names.add(steps.post_names(span, bundle, keys.names))
+                names.add(post_names(span, bundle, keys.names))
             sealed += keys.sealed
             signed += keys.signed
-        rows.add(enumerate(map(steps.make_rows, postings)))
+        rows.add(enumerate(map(make_rows, postings)))
         root, paths = make_paths(merkle.hash_leaves(rows))
         if on_shard is not None:
             for shard, (path, content) in enumerate(zip(paths, rows, strict=True)):
                 on_shard(shard, path + content)
         if on_name_list is not None:
             for name_path, each in zip(name_paths, names, strict=True):
-                on_name_list(name_path, steps.make_name_list(each))
+                on_name_list(name_path, make_name_list(each))
     return RangeSummary(root, sealed, signed)
-
-
-def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
-    """Wrap a bundle reader so that it returns exactly the leaves below ``size``.
-
-    Index files are immutable, so an index built from too few leaves would stay wrong.
-    """
-
-    def read(bundle: int) -> Sequence[bytes]:
-        leaves, width = read_bundle(bundle), tile_width(size, 0, bundle)
-        if len(leaves) < width:
-            raise ValueError(f"entry bundle {bundle} has {len(leaves)} leaves where {width} are needed")
-        return leaves[:width]
-
-    return read
 
 
 def _advance(head: IndexHead, size: int, read_bundle: ReadBundle) -> list[IndexAttestation]:
@@ -230,37 +268,26 @@ def update_index(
     ``is_validated`` says that the leaves come from a node's own store, which allows a faster decoder.
     A node passes a ``CheckedFolder``, so that it can verify the files when it serves them (storage.md, S27).
     ``restore`` looks for lost files in every range, which is too slow for a node that updates its index each second.
-    ``read_hashes`` reads the Merkle tiles of the same log, so that the leaves need not be hashed again.
+    ``read_hashes`` reads the Merkle tiles of the same log, so that leaves are neither hashed nor read again.
 
     Raises:
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
-    steps = choose_steps(is_validated=is_validated)
+    bundles = _Bundles(size, read_bundle, read_hashes, _CACHE_FOR_VALID_LEAVES if is_validated else _CACHE)
     files = LogFolder(folder) if isinstance(folder, Path) else folder
     try:
-        writer = _Writer(files, size, _cut_to(size, read_bundle), read_hashes, steps, restore=restore)
+        writer = _Writer(files, size, bundles, restore=restore)
         return writer.update(progress, with_tail=with_tail)
     except OSError as error:
         raise StoreError("MIRROR-06", f"{error.filename or files.path}: {describe_os_error(error)}") from error
 
 
 class _Writer:
-    def __init__(
-        self,
-        folder: LogFolder,
-        size: int,
-        read_bundle: ReadBundle,
-        read_hashes: ReadHashes,
-        steps: IndexSteps,
-        *,
-        restore: bool,
-    ) -> None:
-        self._steps = steps
-        self._read_hashes = read_hashes
+    def __init__(self, folder: LogFolder, size: int, bundles: _Bundles, *, restore: bool) -> None:
+        self._bundles = bundles
         self._restore = restore
         self._folder = folder
         self._size = size
-        self._read_bundle = read_bundle
         self._before = self._find_head()
         self._vouched_for = {span for list_size in _list_sizes(self._before) for span in cut_ranges(list_size)}
         self._listed: dict[Range, RangeSummary] = {}
@@ -268,14 +295,14 @@ class _Writer:
 
     def update(self, progress: Progress | None, *, with_tail: bool) -> IndexState:
         head = IndexHead.parse(self._before.encode())
-        _advance(head, self._size, self._read_bundle)
+        _advance(head, self._size, self._bundles.read_and_cache)
         for span in cut_ranges(head.size):
             self._keep_range(span)
             if progress is not None:
                 progress(span.end, head.size)
         self._lists[head.size] = self._make_list(head.size)
         ranges = _list_ranges(head, self._find_list)
-        for span in sorted(ranges | _list_tails(head, self._read_bundle)):
+        for span in sorted(ranges | _list_tails(head, self._bundles.read)):
             self._keep_range(span)
         sizes = _list_sizes(head)
         for size in sizes:
@@ -296,7 +323,7 @@ class _Writer:
         if head is None or not 0 < head.read <= self._size:
             return IndexHead()
         bundle, at = divmod(head.read - 1, TILE_WIDTH)
-        return head if merkle.hash_leaf(self._read_bundle(bundle)[at]) == head.last_hash else IndexHead()
+        return head if merkle.hash_leaf(self._bundles.read(bundle)[at]) == head.last_hash else IndexHead()
 
     def _put(self, name: str, data: bytes) -> None:
         if self._folder.read(name, len(data)) != data:
@@ -338,12 +365,12 @@ class _Writer:
         def put_shard(shard: int, data: bytes) -> None:
             self._put(f"{span.folder}/{shard}", data)
 
-        _make_range(span, self._read_bundle, self._steps, put_shard, self._put)
+        _make_range(span, self._bundles.find_keys, put_shard, self._put)
 
     def _hash_range(self, span: Range) -> bytes:
         state = sha256()
         for bundle in span.bundles:
-            state.update(self._read_hashes(bundle) or merkle.hash_leaves(self._read_bundle(bundle)))
+            state.update(self._bundles.hash_leaves(bundle))
         return state.digest()
 
     def _read_summary(self, span: Range) -> RangeSummary | None:
@@ -365,17 +392,17 @@ class _Writer:
             leaves = sha256()  # as ``_hash_range`` computes it
             checksums: dict[str, bytes] = {}
 
-            def read(bundle: int) -> Sequence[bytes]:
-                found = self._read_bundle(bundle)
-                leaves.update(self._read_hashes(bundle) or merkle.hash_leaves(found))
-                return found
+            def find_keys(bundle: int) -> BundleKeys:
+                hashes = self._bundles.hash_leaves(bundle)
+                leaves.update(hashes)
+                return self._bundles.find_keys(bundle, hashes)
 
             def write(name: int | str, data: bytes) -> None:
                 file_name = str(name).rpartition("/")[2]
                 checksums[file_name] = compute_checksum(data)
                 _write_file(staging / file_name, data, changes_owner=changes_owner)
 
-            listed = _make_range(span, read, self._steps, write, write)
+            listed = _make_range(span, find_keys, write, write)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, leaves.digest()])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             if isinstance(self._folder, CheckedFolder):
@@ -487,14 +514,15 @@ def check_index(
     Raises:
         StoreError: MIRROR-06 if the folder cannot be read.
     """
-    comparer = _Comparer(LogFolder(served).read if isinstance(served, Path) else served, _cut_to(size, read_bundle))
+    bundles = _Bundles(size, read_bundle, lambda _bundle: None, _CACHE)
+    comparer = _Comparer(LogFolder(served).read if isinstance(served, Path) else served, bundles)
     return comparer.check(size, progress)
 
 
 class _Comparer:
-    def __init__(self, read: ReadFile, read_bundle: ReadBundle) -> None:
+    def __init__(self, read: ReadFile, bundles: _Bundles) -> None:
         self._read = read
-        self._read_bundle = read_bundle
+        self._bundles = bundles
         self._listed: dict[Range, RangeSummary] = {}
         self._files = 0
         self._missing: list[str] = []
@@ -504,7 +532,7 @@ class _Comparer:
         served = self._read(HEAD_PATH, HEAD_BYTES_MAX)
         served_head = _read_head(lambda _path, _most: served)
         head = IndexHead()
-        statements = _advance(head, min(size, served_head.read) if served_head else size, self._read_bundle)
+        statements = _advance(head, min(size, served_head.read) if served_head else size, self._bundles.read)
         is_ahead = served_head is not None and served_head.read > size
         if not is_ahead:
             self._record(HEAD_PATH, served, head.encode())
@@ -519,9 +547,9 @@ class _Comparer:
                 self._compare_range(span)
             for list_size in sorted(_list_sizes(head)):
                 self._compare(list_path(list_size), self._make_list(list_size))
-            for span in sorted(_list_tails(head, self._read_bundle)):
+            for span in sorted(_list_tails(head, self._bundles.read)):
                 self._compare_tail(span)
-        statements += _advance(head, size, self._read_bundle)
+        statements += _advance(head, size, self._bundles.read)
         sizes = {claim.size for claim in statements if claim.is_possible}
         digests = {list_size: sha256(self._make_list(list_size)).digest() for list_size in sizes}
         correct = {claim for claim in statements if claim.is_possible and digests[claim.size] == claim.digest}
@@ -540,19 +568,18 @@ class _Comparer:
 
     def _summarize(self, span: Range) -> RangeSummary:
         if span not in self._listed:
-            self._listed[span] = _make_range(span, self._read_bundle, REFERENCE_STEPS)
+            self._listed[span] = _make_range(span, self._bundles.find_keys)
         return self._listed[span]
 
     def _has_false_tail(self, attested: IndexAttestation) -> bool:
-        tail = _read_tail(attested, self._read_bundle)
+        tail = _read_tail(attested, self._bundles.read)
         return tail is not None and tail.root != self._summarize(tail.span).root
 
     def _compare_tail(self, span: Range) -> None:
         """Compare a tail range's shards where they are served: a mirror of an earlier release has none."""
         self._listed[span] = _make_range(
             span,
-            self._read_bundle,
-            REFERENCE_STEPS,
+            self._bundles.find_keys,
             lambda shard, data: self._compare_if_served(f"{span.folder}/{shard}", data),
         )
 
@@ -560,9 +587,7 @@ class _Comparer:
         def compare_shard(shard: int, data: bytes) -> None:
             self._compare(f"{span.folder}/{shard}", data)
 
-        self._listed[span] = _make_range(
-            span, self._read_bundle, REFERENCE_STEPS, compare_shard, self._compare_if_served
-        )
+        self._listed[span] = _make_range(span, self._bundles.find_keys, compare_shard, self._compare_if_served)
 
     def _compare_if_served(self, path: str, expected: bytes) -> None:
         if (served := self._read(path, len(expected))) is not None:

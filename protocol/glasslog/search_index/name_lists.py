@@ -6,7 +6,7 @@ Version 1 of these files must never change, because mirrors are compared byte fo
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
@@ -44,10 +44,11 @@ class Named(NamedTuple):
 
 def read_named(leaf: bytes) -> Named | None:
     """Return the names in a leaf; None unless it is an attestation of a type that names something."""
-    return _find_names(leaf, read_entry(leaf)) if _MAY_HAVE_NAMES.search(leaf) else None
+    return find_names(leaf, read_entry(leaf)) if _MAY_HAVE_NAMES.search(leaf) else None
 
 
-def _find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
+def find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
+    """Return ``read_named`` of a leaf, given the result of ``read_entry``."""
     if entry is None or not leaf.startswith(STATEMENT_START):
         return None
     inner, type_uri = entry[1], _field(entry[1], "predicateType")
@@ -97,9 +98,8 @@ def list_name_paths(span: Range) -> list[str]:
     return [f"{span.folder}/names-v1-{number}" for number in range(span.leaves // SMALL)]
 
 
-def collect_names(leaves: Sequence[bytes], entries: Sequence[DecodedEntry | None]) -> bytes:
+def collect_names(found: Iterable[Named]) -> bytes:
     """Return the words of an entry bundle's names, a line each. They are the same in a small and a large range."""
-    found = set(filter(None, map(_find_names, leaves, entries, strict=False)))
     lines = {f"{word} {'p' if named.is_of_publisher else 'm'}\n" for named in found for word in list_name_words(named)}
     return "".join(lines).encode()
 

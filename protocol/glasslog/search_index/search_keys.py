@@ -7,13 +7,11 @@ version changes an index.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from enum import IntEnum
-from functools import lru_cache
 from hashlib import sha256
 
 from glasslog.encoding.codec import Map, Value
-from glasslog.ledger.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, DecodedEntry
 
 # The folded forms of U+00C0 to U+017F.
 _LATIN = (
@@ -58,9 +56,8 @@ KEY_BYTES = 6
 TYPE_BYTES = 4
 TERM_BYTES = KEY_BYTES + 1 + TYPE_BYTES
 
-_NO_TYPE = bytes(TYPE_BYTES)
+_UNLIMITED = 1 << 63
 _HEX = re.compile(r"(?:[0-9A-Fa-f]{2})+")
-_CACHED_LENGTH_MAX = 256
 
 
 def list_words(name: str) -> set[str]:
@@ -100,7 +97,6 @@ class Role(IntEnum):
 
 _KINDS = (b"digest\0", b"digest\0", b"digest\0", b"word\0", b"author\0", b"author\0", b"type\0", b"leaf\0")
 _HASHERS = tuple(sha256(kind) for kind in _KINDS)  # a copy costs less than a new hasher
-_ROLES = tuple(bytes((role,)) for role in Role)
 
 
 def make_key(role: Role, value: bytes) -> bytes:
@@ -110,96 +106,66 @@ def make_key(role: Role, value: bytes) -> bytes:
     return state.digest()[:KEY_BYTES]
 
 
-def _term_prefix(role: Role, value: bytes) -> bytes:
-    return make_key(role, value) + _ROLES[role]
-
-
-_CLOSING = {
-    HEADER_START: _term_prefix(Role.CLOSING, b"header") + _NO_TYPE,
-    ENDING_START: _term_prefix(Role.CLOSING, b"ending") + _NO_TYPE,
-}
-
-
-def list_terms(leaf: bytes, entry: DecodedEntry | None) -> set[bytes]:
-    """Return a decoded leaf's index terms: each is a truncated key, its role, and the truncated key of its type."""
-    start = leaf[:2]
-    if start in _CLOSING:
-        return {_CLOSING[start]}
-    if entry is None:
-        return set()
-    author, content, at = entry
-    if start == STATEMENT_START and isinstance(content, dict):
-        return _list_statement_terms(author, content, sha256(leaf[at:]).digest())
-    if start == SEALED_START and isinstance(content, bytes):
-        return {_term_prefix(Role.SEALER, author.encode()) + _NO_TYPE, _term_prefix(Role.ID, content) + _NO_TYPE}
-    return set()
-
-
-def _list_statement_terms(author: str, statement: Map, identifier: bytes) -> set[bytes]:
-    """Return an attestation's terms. The indexer runs this for every leaf, so it makes few function calls."""
-    if not isinstance(kind := statement.get("predicateType"), str):
-        return set()
-    names, subjects, mentions = _find_searchable(statement)
-    (of_type,) = _list_prefixes(Role.TYPE, kind)
-    prefixes = [of_type, *_list_prefixes(Role.AUTHOR, author)]
-    for name in names:
-        prefixes += _list_prefixes(Role.WORD, name)
-    tag = of_type[:TYPE_BYTES]
-    terms = {prefix + tag for prefix in prefixes}
-    for role, digests in ((Role.ID, [identifier]), (Role.SUBJECT, subjects), (Role.MENTION, mentions)):
-        suffix = _ROLES[role] + tag
-        for digest in digests:
-            terms.add(make_key(role, digest) + suffix)
-    return terms
-
-
 def list_searchable(statement: Map) -> Iterator[tuple[Role, bytes | str]]:
     """Yield a statement's digests as bytes and its names as text, each with its role."""
-    names, subjects, mentions = _find_searchable(statement)
+    names, subjects, mentions = find_searchable(statement)
     yield from ((Role.WORD, name) for name in names)
     yield from ((Role.SUBJECT, digest) for digest in subjects)
     yield from ((Role.MENTION, digest) for digest in mentions)
 
 
-def _find_searchable(statement: Map) -> tuple[list[str], list[bytes], list[bytes]]:
-    """Return a statement's names, the digests of its subjects, and the digests in its predicate."""
+def find_searchable(statement: Map, fields_max: int = _UNLIMITED) -> tuple[list[str], list[bytes], list[bytes]]:
+    """Return a statement's names, the digests of its subjects, and the digests in its predicate.
+
+    ``fields_max`` is an upper bound on the number of fields named ``digest``. The search ends when it has that many.
+    """
     names: list[str] = []
-    of_subjects: list[bytes] = []
-    mentions: list[bytes] = []
-    subjects, predicate = statement.get("subject"), statement.get("predicate")
+    subject_fields: list[Value] = []
+    subjects = statement.get("subject")
     for subject in subjects if isinstance(subjects, list) else ():
         if isinstance(subject, dict):
             if isinstance(name := subject.get("name"), str):
                 names.append(name)
-            _add_digests(of_subjects, subject.get("digest"))
-    if isinstance(predicate, dict):
-        if isinstance(name := predicate.get("name"), str):
-            names.append(name)
-        inner: list[Value] = [predicate]
-        for value in inner:  # grows during the loop
-            if isinstance(value, dict):
-                inner += value.values()
+            if "digest" in subject:
+                subject_fields.append(subject["digest"])
+    predicate = statement.get("predicate")
+    if not isinstance(predicate, dict):
+        return names, _list_digests(subject_fields), []
+    if isinstance(name := predicate.get("name"), str):
+        names.append(name)
+    predicate_fields = _find_digest_fields(predicate, fields_max - len(subject_fields))
+    return names, _list_digests(subject_fields), _list_digests(predicate_fields)
+
+
+def _find_digest_fields(predicate: Map, fields_max: int) -> list[Value]:
+    """Return the values of all fields named ``digest``, at any depth.
+
+    The search is breadth-first, so it usually ends before it enters a long list, such as a loss curve.
+    The indexer runs this loop for most values of every leaf, and ``type`` is faster than a failing ``isinstance``.
+    """
+    fields: list[Value] = []
+    containers: list[Iterable[Value]] = [[predicate]]
+    for container in containers:  # grows during the loop
+        if len(fields) >= fields_max:
+            break
+        for value in container:
+            if type(value) is dict:
+                containers.append(value.values())
                 if "digest" in value:
-                    _add_digests(mentions, value["digest"])
-            elif isinstance(value, list):
-                inner += value
-    return names, of_subjects, mentions
+                    fields.append(value["digest"])
+            elif type(value) is list:
+                containers.append(value)
+    return fields
 
 
-def _add_digests(found: list[bytes], digests: Value) -> None:
-    for digest in digests.values() if isinstance(digests, dict) else ():
-        if isinstance(digest, bytes) and digest:
-            found.append(digest)
-        elif isinstance(digest, str) and digest:
-            found.append(bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode())
-
-
-def _list_prefixes(role: Role, text: str) -> tuple[bytes, ...]:
-    return (_recall_prefixes if len(text) <= _CACHED_LENGTH_MAX else _compute_prefixes)(role, text)
-
-
-def _compute_prefixes(role: Role, text: str) -> tuple[bytes, ...]:
-    return tuple([_term_prefix(role, word.encode()) for word in (list_words(text) if role is Role.WORD else (text,))])
-
-
-_recall_prefixes = lru_cache(4096)(_compute_prefixes)  # neighbouring entries repeat authors, types and names
+def _list_digests(fields: list[Value]) -> list[bytes]:
+    """Return the digests in ``digest`` fields (J3)."""
+    found: list[bytes] = []
+    for field in fields:
+        if isinstance(field, dict):
+            for digest in field.values():
+                if isinstance(digest, bytes) and digest:
+                    found.append(digest)
+                elif isinstance(digest, str) and digest:
+                    found.append(bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode())
+    return found

@@ -2,25 +2,25 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import chain, groupby
-from operator import itemgetter
-from struct import Struct
+from functools import lru_cache
+from struct import Struct, unpack
 
 from glasslog.crypto import merkle
 from glasslog.crypto.tiles import TILE_WIDTH
-from glasslog.ledger.entry import DecodedEntry
-from glasslog.search_index.search_keys import TERM_BYTES, list_terms
+from glasslog.search_index.search_keys import TERM_BYTES
 
 SMALL = 1 << 12
 LARGE = 1 << 16
 TAIL_FOLDER = "index/tail"
+POSTING_ENDS = [bytes([further, 0]) for further in range(TILE_WIDTH)]  # ``post_terms`` fills in the place
 
 _LEAVES_PER_SHARD = 64
-_POSTING = Struct(f">{TERM_BYTES}sBB")  # a term, an entry bundle within the range, and its matching leaves minus 1
-_COUNTED_TERM = Struct(f">{TERM_BYTES}sB")  # a term, and its matching leaves in an entry bundle minus 1
+# A posting is a term and two bytes: its matching leaves in an entry bundle minus 1, and the bundle's place in a range.
+_POSTING = Struct(f"{TERM_BYTES}s2s")
 _COUNTS = Struct(">HB")
 
 
@@ -72,29 +72,43 @@ def cut_tail(size: int) -> Range | None:
     return Range(start, end - start) if 0 < start < end else None
 
 
-def count_terms(leaves: Sequence[bytes], entries: Sequence[DecodedEntry | None]) -> bytes:
-    """Return an entry bundle's terms with their counts, packed. They are the same in a small and a large range."""
-    counts = Counter(chain.from_iterable(map(list_terms, leaves, entries, strict=False)))
-    return b"".join(_COUNTED_TERM.pack(term, count - 1) for term, count in counts.items())
+def post_terms(span: Range, bundle: int, run: bytes) -> Iterator[tuple[int, bytes]]:
+    """Divide a sorted run of an entry bundle's postings among the shards, and yield each part with its shard."""
+    size = _POSTING.size
+    count = len(run) // size
+    placed = bytearray(run)
+    placed[size - 1 :: size] = bytes([bundle - span.bundles.start]) * count
+    postings = bytes(placed)
 
-
-def post_terms(span: Range, bundle: int, counted: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield an entry bundle's postings from ``count_terms``, each with the number of its shard."""
-    place, shards = bundle - span.bundles.start, span.shards
-    for term, further in _COUNTED_TERM.iter_unpack(counted):
-        yield (term[0] << 8 | term[1]) * shards >> 16, _POSTING.pack(term, place, further)
+    # A key's first two bytes select its shard (J5).
+    first_bytes = bytearray(2 * count)
+    first_bytes[0::2] = run[0::size]
+    first_bytes[1::2] = run[1::size]
+    prefixes = unpack(f">{count}H", first_bytes)
+    prefixes_per_shard = (1 << 16) // span.shards
+    start = 0
+    while start < count:
+        shard = prefixes[start] // prefixes_per_shard
+        end = bisect_left(prefixes, (shard + 1) * prefixes_per_shard, start)
+        yield shard, postings[start * size : end * size]
+        start = end
 
 
 def make_rows(postings: bytes) -> bytes:
     """Return a shard's rows, from all its postings joined in any order."""
-    rows = bytearray()
-    for term, group in groupby(sorted(_POSTING.iter_unpack(postings)), key=itemgetter(0)):
-        places, leaves = bytearray(), 0
-        for _, place, further in group:
-            places.append(place)
-            leaves += 1 + further
-        rows += term[1:] + _COUNTS.pack(leaves - 1, len(places) - 1) + places
-    return bytes(rows)
+    ends = defaultdict[bytes, bytes](bytes)
+    for term, end in _POSTING.iter_unpack(postings):
+        ends[term] += end
+    return b"".join([term[1:] + _encode_places(ends[term]) for term in sorted(ends)])
+
+
+@lru_cache(1024)  # most terms are in a few leaves of one entry bundle, so their rows end alike
+def _encode_places(ends: bytes) -> bytes:
+    """Return the rest of a term's row, from the last two bytes of each of its postings."""
+    further_leaves = ends[0::2]
+    leaves = len(further_leaves) + sum(further_leaves)
+    places = sorted(set(ends[1::2]))  # an entry bundle with several runs can have a posting in each
+    return _COUNTS.pack(leaves - 1, len(places) - 1) + bytes(places)
 
 
 def make_paths(hashes: bytes) -> tuple[bytes, list[bytes]]:
