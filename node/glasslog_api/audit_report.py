@@ -27,7 +27,6 @@ from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, read_small
 from glasslog_host.files.output_files import check_output
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader.auditing.auditor import measure_software
 from glasslog_reader.log_view import LogView
@@ -142,7 +141,7 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
 
     with _open_published(target, policy) as own, ExitStack() as stack:
         validators = own.follow(order).policy
-        report = audit(own, validators, screen=find_entry_screen())
+        report = audit(own, validators)
         complete_size = 0 if report.is_partial else own.size
         sides = [stack.enter_context(open_side(other)) for other in against]
         audit_against(report, own, name_copies([(side.note, side.source) for side in sides]), validators)
@@ -153,7 +152,7 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
         with suppress(OperatingError, ProtocolError), _open_published(other, policy) as log:
             if log.size <= complete_size:
                 continue
-            other_report = audit(log, log.follow(order).policy, screen=find_entry_screen())
+            other_report = audit(log, log.follow(order).policy)
             if other_report.verdict is Verdict.INTACT:
                 return other, [target if each == other else each for each in against]
     return target, list(against)

@@ -38,6 +38,7 @@ from glasslog.consensus.effects import (
     PeerMessage,
     PeerMisbehaved,
     PeerUp,
+    Persist,
     RefusedAsDuplicate,
     RequestRefused,
     RollbackDetected,
@@ -68,7 +69,6 @@ from glasslog.ledger.entry import Member
 from glasslog.ledger.membership import Membership
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog_host.errors import OperatingError, RequestError, refuse
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.shell_commands import format_command
 from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.next_keys import NextKeys
@@ -202,7 +202,6 @@ class Runtime:
             timing=timing,
             cosigners_before=schemes[0] if len(schemes) > 1 else None,
             detects_rollback=True,
-            screen_entries=find_entry_screen(),
         )
         self.replica = Replica(config, durable)
         in_token = keys.cosigner if keys is not None and isinstance(keys.cosigner, TokenKeys) else None
@@ -316,6 +315,8 @@ class Runtime:
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
             self._rate_limiter.record_request(effect)
+            if isinstance(effect, Persist):
+                self._keep_lookup_keys(effect)
             if isinstance(effect, EpochEnded | RollbackDetected) and self.author is not None:
                 self.author.leave()  # before the record is queued, so that no block is closed after it
         intent = find_transition_cosign(effects)
@@ -323,6 +324,11 @@ class Runtime:
             self.token.put_last(intent, partial(self._queue, effects))
         elif not self.token.is_ending:  # nothing may overtake the effects that end the epoch
             self._queue(effects, None if intent is None else self._sign(intent))
+
+    def _keep_lookup_keys(self, effect: Persist) -> None:
+        for record in effect.records:
+            if isinstance(record, HeldBlock) and record.lookup_keys and self.index is not None:
+                self.index.known_keys.add(record.ref, record.lookup_keys)
 
     def _queue(self, effects: Sequence[Effect], last_line: CosignatureMade | None) -> None:
         if last_line is not None:

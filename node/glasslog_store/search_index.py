@@ -11,23 +11,27 @@ search visits every partition.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
-from itertools import islice, repeat
+from itertools import islice
 from pathlib import Path
 from shutil import rmtree
-from typing import Any
 
 import cbor2
 import lmdb
 
 from glasslog.crypto.tiles import split_entries
-from glasslog.encoding.statement import ENVELOPE_TYPE
-from glasslog.ledger.block import Ref
-from glasslog.ledger.entry import SIGNED_START, STATEMENT_START
+from glasslog.ledger.entry import STATEMENT_START
+from glasslog.ledger.lookup_keys import (
+    LookupKeys,
+    derive_lookup_keys,
+    make_predicate_key,
+    make_relayed_key,
+    make_subject_key,
+)
 from glasslog_host.files.node_owner import make_folder
-from glasslog_host.native_extension import derive_lookup_keys
 from glasslog_store import schema
+from glasslog_store.known_lookup_keys import KnownLookupKeys
 from glasslog_store.leaf_reader import LeafReader, Span
 from glasslog_store.lmdb_environment import Database, open_lmdb, store_errors
 
@@ -45,7 +49,6 @@ _MERGED = b"merged"  # the number of leaves whose subjects are in large partitio
 _SUBJECTS, _PREDICATES, _AUTHORS = 0, 1, 2
 _NAMES = (b"subjects", b"predicates", b"authors")
 _TABLES = len(_NAMES) + 1  # and meta
-_RELAYED = b"\xfe"  # no subject's key begins with it
 
 Row = tuple[int, bytes]
 
@@ -56,6 +59,7 @@ class SearchIndex:
     def __init__(self, path: Path, *, readonly: bool = False) -> None:
         """Open the index; use ``readonly`` to read a running node's index from another process."""
         self.path = path
+        self.known_keys = KnownLookupKeys()
         if not readonly:
             self._open()
             if self._has_other_format():  # now, because its searches would miss entries
@@ -114,7 +118,8 @@ class SearchIndex:
         rows: list[Row] = []
         reached = self.size
         for span in store.spans(reached, until):
-            rows += _rows_of(span, pace)
+            known_keys = None if span.ref is None else self.known_keys.take(span.ref)
+            rows += _rows_of(span, pace, known_keys)
             reached = span.first_index + span.leaves
             if len(rows) >= _ROWS_MAX:
                 self._write(rows, reached, store)
@@ -193,19 +198,19 @@ class SearchIndex:
 
     def by_subject(self, digest: bytes, *, start: int = 0, limit: int = 100) -> list[int]:
         """Return log indices, ascending from ``start``, of attestations about a subject with this digest."""
-        return self._search(_SUBJECTS, _subject_key(digest), start, limit)
+        return self._search(_SUBJECTS, make_subject_key(digest), start, limit)
 
     def by_relayed_id(self, identifier: bytes, *, limit: int = 100) -> list[int]:
         """Return log indices, ascending, of envelopes that claim to carry the attestation with this ID."""
-        return self._search(_SUBJECTS, _RELAYED + identifier, 0, limit)
+        return self._search(_SUBJECTS, make_relayed_key(identifier), 0, limit)
 
     def by_predicate(self, predicate_type: str, *, start: int = 0, limit: int = 100) -> list[int]:
         """Return log indices, ascending from ``start``, of attestations of this predicate type."""
-        return self._search(_PREDICATES, _predicate_key(predicate_type), start, limit)
+        return self._search(_PREDICATES, make_predicate_key(predicate_type), start, limit)
 
     def newest_by_predicate(self, predicate_type: str, before: int, *, limit: int = 1_000) -> list[int]:
         """Return log indices, descending from below ``before``, of attestations of this predicate type."""
-        prefix, found = _predicate_key(predicate_type), list[int]()
+        prefix, found = make_predicate_key(predicate_type), list[int]()
         with (
             store_errors("reading", self.path),
             self._env.begin() as txn,
@@ -253,14 +258,6 @@ def _list_small_partitions(start: int, end: int) -> Iterator[bytes]:
     return (_name_partition(_SMALL, number) for number in range(start // _SMALL_LEAVES, end // _SMALL_LEAVES + 1))
 
 
-def _subject_key(digest: bytes) -> bytes:
-    return len(digest).to_bytes(1, "big") + digest if len(digest) <= 64 else b"\xff" + sha256(digest).digest()
-
-
-def _predicate_key(predicate_type: str) -> bytes:
-    return sha256(predicate_type.encode()).digest()[:16]
-
-
 def _paced(leaves: list[bytes], pace: Callable[[int], object]) -> Iterator[bytes]:
     count = size = 0
     for leaf in leaves:
@@ -272,43 +269,27 @@ def _paced(leaves: list[bytes], pace: Callable[[int], object]) -> Iterator[bytes
     pace(count)
 
 
-def _rows_of(span: Span, pace: Callable[[int], object]) -> Iterator[Row]:
-    """Yield the search index rows for a block's leaves; leaves outside any block have none."""
+def _decode_keys(bundle: bytes, pace: Callable[[int], object]) -> Iterator[LookupKeys]:
+    for leaf in _paced(split_entries(bundle), pace):
+        statement = cbor2.loads(leaf)[3] if leaf.startswith(STATEMENT_START) else None  # [0, author, seq, statement]
+        yield derive_lookup_keys(leaf, statement)
+
+
+def _rows_of(span: Span, pace: Callable[[int], object], known_keys: Sequence[LookupKeys] | None = None) -> list[Row]:
+    """Return the rows for a block's leaves, which are decoded unless their keys are known from validation.
+
+    The block's last leaf is its header. Leaves outside any block have no rows.
+    """
     if span.ref is None:
-        return
-    author: Ref = span.ref
-    yield _AUTHORS, author.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1)
-    groups = derive_lookup_keys(span.bundle, span.first_index, _SMALL_LEAVES, _PACE_BYTES)
-    if groups is None:
-        yield from _decode_rows(span, pace)
-        return
-    for group in groups:
-        yield from zip(repeat(_SUBJECTS), split_entries(group.subjects))
-        yield from zip(repeat(_PREDICATES), split_entries(group.predicates))
-        pace(group.leaves)
-
-
-def _decode_rows(span: Span, pace: Callable[[int], object]) -> Iterator[Row]:
-    """Yield the rows for a block's subjects and predicate types. The native extension must derive the same rows."""
-    for offset, leaf in enumerate(_paced(split_entries(span.bundle), pace)):
-        at = schema.u64(span.first_index + offset)
-        partition = _name_partition(_SMALL, (span.first_index + offset) // _SMALL_LEAVES)
-        if leaf[:1] == SIGNED_START:  # a SCITT Signed Statement is indexed by its hash (specs/protocol/scrapi.md, E2)
-            yield _SUBJECTS, partition + _subject_key(sha256(leaf).digest()) + at
-        elif leaf[:2] == STATEMENT_START:  # [0, author, seq, statement]; sealed entries are not indexed
-            statement: dict[str, Any] = cbor2.loads(leaf)[3]
-            yield _PREDICATES, _predicate_key(statement["predicateType"]) + at
-            for digest in _digests(statement):
-                yield _SUBJECTS, partition + _subject_key(digest) + at
-            if statement["predicateType"] == ENVELOPE_TYPE:
-                match statement.get("predicate"):
-                    case {"statement": {"digest": {"glasslogStatementV1": bytes(carried)}}} if len(carried) == 32:
-                        yield _SUBJECTS, partition + _RELAYED + carried + at
-                    case _:
-                        pass
-
-
-def _digests(statement: dict[str, Any]) -> Iterator[bytes]:
-    for subject in statement["subject"]:
-        for digest in subject.get("digest", {}).values():
-            yield digest if isinstance(digest, bytes) else str(digest).encode()
+        return []
+    keys = _decode_keys(span.bundle, pace) if known_keys is None else known_keys
+    rows = [(_AUTHORS, span.ref.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1))]
+    for index, (predicate, subjects) in enumerate(keys, span.first_index):
+        at = schema.u64(index)
+        if predicate is not None:
+            rows.append((_PREDICATES, predicate + at))
+        partition = _name_partition(_SMALL, index // _SMALL_LEAVES)
+        rows += [(_SUBJECTS, partition + subject + at) for subject in subjects]
+    if known_keys is not None:
+        pace(span.leaves)
+    return rows

@@ -12,8 +12,9 @@ import lmdb
 import pytest
 
 from glasslog.ledger.entry import read_prefix
+from glasslog.ledger.lookup_keys import make_subject_key
 from glasslog_host.errors import StoreError
-from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
+from glasslog_store import SearchIndex, Store, create_guard, default_guard_path, known_lookup_keys
 from glasslog_store import search_index as index_module
 from node.store_world import AUTHORS, World, subject_digest
 
@@ -66,6 +67,25 @@ def test_the_index_finds_what_the_leaves_say(store: Store, world: World, index: 
     grow(store, world, 5)
     assert index.catch_up(store) == store.size == index.size
     assert everything(index) == expected(world)
+
+
+def test_known_keys_replace_decoding_once(store: Store, world: World, index: SearchIndex) -> None:
+    block = world.block("lab-a", 2)
+    store.commit(world.height(block))
+    index.known_keys.add(block.ref, [(None, ()), (None, (make_subject_key(b"known"),))])
+    index.catch_up(store)
+    assert index.by_subject(b"known") == [world.leaves.index(block.leaf) - 1]
+    index.rebuild()
+    index.catch_up(store)
+    assert (index.by_subject(b"known"), everything(index)) == ([], expected(world))
+
+
+def test_only_the_newest_known_keys_are_kept(world: World, index: SearchIndex) -> None:
+    refs = [world.block("lab-a", 1).ref for _ in range(3)]
+    keys = [(None, (b"key",) * (known_lookup_keys.SIZE_MAX // 2 - 1))]
+    for ref in refs:
+        index.known_keys.add(ref, keys)
+    assert [index.known_keys.take(ref) is keys for ref in refs] == [False, True, True]
 
 
 def test_an_index_built_in_steps_equals_one_rebuilt(

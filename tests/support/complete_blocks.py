@@ -7,7 +7,7 @@ from collections.abc import Callable
 from glasslog.crypto.identity import Verify
 from glasslog.ledger.block import verify_header
 from glasslog.ledger.block_body import Block, authenticate_body
-from glasslog.ledger.entry_screening import check_entries
+from glasslog.ledger.entry import check_entry
 from glasslog.rule_versions import FIRST_TERM, EpochRules
 
 
@@ -22,5 +22,6 @@ def verify_block(
 ) -> Block:
     header = verify_header(header_leaf, genesis_hash=genesis_hash, author_key=author_key, verify=verify, term=term)
     block, leaves = authenticate_body(header, header_leaf, entries)
-    check_entries(leaves, header.author, header.first, term.rules)
+    for seq, leaf in enumerate(leaves, header.first):
+        check_entry(leaf, header.author, seq, term.rules)
     return block

@@ -1,12 +1,10 @@
-"""Entries that reach each rule of validation and indexing, for comparing the native extension with Python."""
+"""Entries that reach each rule of validation and indexing. The frozen verdicts depend on them."""
 
 import struct
 
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE, STATEMENT_TYPE
-from glasslog.errors import ProtocolError
-from glasslog.ledger.entry import SealedEntry, check_entry, encode_leaf, number_entry
-from glasslog.rule_versions import NEWEST
+from glasslog.ledger.entry import SealedEntry, encode_leaf, number_entry
 from support.dense_entries import SUBJECT, nest, signed, statement
 
 TYPES = [f"urn:glasslog:predicate:{name}:v1" for name in ("model", "release", "dataset", "author", "publisher", "pin")]
@@ -76,23 +74,3 @@ def list_edge_cases():
     sealed = [encode_leaf(SealedEntry("lab", 7, bytes(size))) for size in (31, 32, 33)]
     misplaced = [number_entry("other", 7, statement()), number_entry("lab", 8, statement())]
     return [*(number_entry("lab", 7, item) for item in items), *sealed, *misplaced]
-
-
-def is_valid(leaf, rules=NEWEST, author="lab", number=7):
-    try:
-        check_entry(leaf, author, number, rules)
-    except ProtocolError:
-        return False
-    return True
-
-
-def build_range(steps, span, keys_by_bundle):
-    """Return a range's shards and name lists by number, from the terms and the name words of some of its bundles."""
-    terms, names = {}, {}
-    for bundle, (counted, words) in keys_by_bundle.items():
-        for shard, postings in steps.post_terms(span, bundle, counted):
-            terms[shard] = terms.get(shard, b"") + postings
-        for number, postings in steps.post_names(span, bundle, words):
-            names[number] = names.get(number, b"") + postings
-    rows = {shard: steps.make_rows(postings) for shard, postings in terms.items()}
-    return rows, {number: steps.make_name_list(postings) for number, postings in names.items()}

@@ -24,7 +24,6 @@ from glasslog.light.errors import LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog
 from glasslog_api.monitor.log_index import IndexWriter, LogIndex
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.light.client import LightClient
 from glasslog_reader.light.state_file import StateFile
@@ -168,7 +167,7 @@ class Follower(LightClient):
 
     def _scan(self, log: _SignedLeaves) -> None:
         report, writer = Report(log.label), IndexWriter(self._index)
-        scan = LeafScan(Tree(log, report.findings), report.findings, find_entry_screen())
+        scan = LeafScan(Tree(log, report.findings), report.findings)
         scan.subscribe(writer)
         founding = cast("bytes | None", self._index.get("founding")) or join_entries(read_genesis_leaves(log))
         start = None

@@ -38,12 +38,7 @@ from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import running_as_service, wait_until_unused
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
-from glasslog_node.repair.fatal_signals import (
-    disable_broken_extension,
-    execute_again,
-    on_fatal_signal,
-    take_fatal_signal,
-)
+from glasslog_node.repair.fatal_signals import execute_again, on_fatal_signal, take_fatal_signal
 
 if TYPE_CHECKING:
     from glasslog_node.operations.preflight import CheckResult
@@ -194,12 +189,9 @@ def _repair_after_signal(settings: NodeConfig, received: str) -> None:
 
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
     log.error("the node began again after a fatal signal, and checks its files", signal=received)
-    has_broken_extension = disable_broken_extension()
-    if has_broken_extension:
-        log.error("the native extension is damaged, so the node runs more slowly without it", next="install it again")
     scrubs = ScrubRecord(settings.data, settings.scrub.interval_ms / 1000)
     recovery = StoreRecovery(settings, load_genesis(settings.genesis).leaves, scrubs)
-    if not recovery.recover_from_signal(received) and not has_broken_extension:
+    if not recovery.recover_from_signal(received):
         fact = f"BUG-01 the node received {received}, but none of its files is damaged"
         event = f"{fact}. Next: unless somebody sent that signal, report this line"
         log.critical(event, status=EXIT_BUG)

@@ -8,8 +8,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import cast
 
-import cbor2
-
 from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
 from glasslog.encoding.lenient_cbor import decode_wellformed
 from glasslog.errors import ProtocolError
@@ -51,17 +49,18 @@ def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: I
 
 
 def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
-    """Yield the position and name of each member-only attestation, decoding only items that could be one.
+    """Yield the position and name of each member-only attestation, unless an invalid one precedes it.
 
-    A Signed Statement is always a batch of its own, because the other parsers reject CBOR tags.
+    A batch with an invalid attestation is refused anyway. A Signed Statement is always a batch of its own, because the
+    other parsers reject CBOR tags.
     """
     is_signed = batch.statements[0].startswith(SIGNED_START)
     if not is_signed and not MEMBER_ONLY.search(b"".join(batch.statements)):
         return
-    for position, item in enumerate(batch.exactly()):
+    encoded = batch.items.decode_all()
+    for position, item in enumerate(encoded[: batch.items.valid_count]):
         if is_signed or MEMBER_ONLY.search(item):
-            # ``exactly`` has verified that the item is canonical and has no tag, so a library can decode it.
-            value: object = _read_payload(item) if is_signed else cbor2.loads(item)
+            value: object = _read_payload(item) if is_signed else batch.items.statement(position)
             stated = str(cast("dict[object, object]", value).get("predicateType")) if isinstance(value, dict) else ""
             if match := MEMBER_ONLY.fullmatch(stated.encode("utf-8", "replace")):
                 yield position, match[1].decode()

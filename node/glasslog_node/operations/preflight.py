@@ -24,12 +24,12 @@ from glasslog.rule_versions import NEWEST, Rules
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.keys.key_files import Purpose, key_path
-from glasslog_host.native_extension import describe_native_extension, has_native_extension
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_host.shell_commands import format_command, join_words
 from glasslog_node.api.app import open_listener
 from glasslog_node.api.token_store import load_tokens
 from glasslog_node.config import NodeConfig
+from glasslog_node.decoder_check import check_decoder
 from glasslog_node.later_keys import explain_missing_keys, has_replaced_keys, list_later_seeds
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.dialling import DNS_ADVICE, UNRESOLVED, UnreachableError, connect_first, resolve_name
@@ -97,7 +97,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     yield _run_check("disk", partial(_check_disk, config.data))
     for damage in find_unrepaired(config)[:1]:  # a scrub lists all
         yield _as_finding("store", damage)
-    for finding in (*_check_archive(config.data), *_check_transitions(config.data), *_check_native_extension()):
+    for finding in (*_check_archive(config.data), *_check_transitions(config.data), *_check_cbor_library()):
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
     if member is not None:
@@ -252,12 +252,12 @@ def _check_transitions(data: Path) -> list[CheckResult]:
     return []
 
 
-def _check_native_extension() -> list[CheckResult]:
-    """Report a missing native extension. That is no failure, because Python gives the same results."""
-    if has_native_extension():
-        return []
-    fact = f"a node is slower without it, and it is {describe_native_extension()}"
-    return [CheckResult("native extension", fact)]
+def _check_cbor_library() -> list[CheckResult]:
+    try:
+        check_decoder()
+    except OperatingError as error:
+        return [_as_finding("cbor2", error)]
+    return []
 
 
 def _read_archive(archive: Archive, data: Path) -> str:

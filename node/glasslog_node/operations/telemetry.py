@@ -28,6 +28,7 @@ from structlog.tracebacks import ExceptionDictTransformer
 from glasslog_node.operations.status import NodeStatus, State
 
 LogFormat = Literal["auto", "json", "console"]
+_OBJECTS_PER_COLLECTION = 50_000
 METRICS_CONTENT_TYPE = CONTENT_TYPE_PLAIN_0_0_4
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # of mallopt(3)
 _SECONDS = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0, 15.0)
@@ -211,9 +212,13 @@ def read_anonymous_rss() -> float:
 
 
 def freeze_startup_objects() -> None:
-    """Exempt objects created at start-up from garbage collection; they are permanent and dominate its cost."""
+    """Exempt objects created at start-up from garbage collection; they are permanent and dominate its cost.
+
+    Collections also become rarer, because most new objects are decoded statements, which form no cycles.
+    """
     gc.collect()
     gc.freeze()
+    gc.set_threshold(_OBJECTS_PER_COLLECTION)
 
 
 def reuse_buffers() -> None:

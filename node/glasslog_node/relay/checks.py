@@ -107,7 +107,7 @@ class RelayChecks:
 
         def work() -> RelayRequest:
             rules = self.read_terms()[1]
-            statements = read_batch(body, media_type, rules).exactly()
+            statements = read_batch(body, media_type, rules).items.decode_all()
             if len(statements) > ENVELOPES_MAX:
                 fact = f"the batch has {len(statements):,} attestations, but the limit is {ENVELOPES_MAX:,}"
                 raise RequestError("HTTP-04", fact, status=413)

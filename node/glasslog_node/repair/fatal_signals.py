@@ -9,19 +9,15 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
-import subprocess
 import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager, suppress
 from typing import NoReturn
 
-from glasslog_host.native_extension import SWITCH
-
 # Windows has no SIGBUS, and must still be able to import the command line.
 FATAL_SIGNALS = tuple(each for each in signal.Signals if each.name in ("SIGBUS", "SIGSEGV", "SIGABRT", "SIGFPE"))
 _MARKER = "GLASSLOG_FATAL_SIGNAL"  # internal: the name of the signal after which the process began again
 _Handler = ctypes.CFUNCTYPE(None, ctypes.c_int)
-_LOAD_EXTENSION = "import importlib.util as u; u.find_spec('glasslog_kernel') and __import__('glasslog_kernel')"
 
 
 @contextmanager
@@ -61,14 +57,3 @@ def take_fatal_signal() -> str | None:
             while os.waitpid(-1, os.WNOHANG)[0]:  # nobody else waits for the children of the earlier program
                 pass
     return name
-
-
-def disable_broken_extension() -> bool:
-    """Turn off the native extension if a child process cannot load it, and return whether that was needed."""
-    if os.environ.get(SWITCH) == "off":
-        return False
-    command = [sys.executable, "-P", "-c", _LOAD_EXTENSION]
-    if subprocess.run(command, check=False, capture_output=True).returncode == 0:  # noqa: S603 - a fixed program
-        return False
-    os.environ[SWITCH] = "off"
-    return True

@@ -1,22 +1,21 @@
 """Parse a submission's body (JSON, NDJSON, CBOR or COSE) into a batch of attestations.
 
-JSON is converted by ``glasslog_host.submission_reader``. CBOR is only split into items; the submission service
-validates each item with the same code that validators use.
+JSON is converted by ``glasslog_host.submission_reader``. CBOR is only split into items, which ``batch_items``
+later validates with the same code that validators use.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 
 from glasslog.encoding.codec import encode_head
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
-from glasslog.ledger.entry import number_entry
 from glasslog.rule_versions import NEWEST, Rules
 from glasslog_host.errors import RequestError
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.submission_reader import (
     BATCH_STATEMENTS_MAX,
     CBOR,
@@ -33,6 +32,7 @@ from glasslog_host.submission_reader import (
     split_lines,
     split_sealed,
 )
+from glasslog_node.submission.batch_items import BatchItems
 
 __all__ = [
     "BATCH_STATEMENTS_MAX",
@@ -57,7 +57,6 @@ __all__ = [
 
 # The first bytes of a canonical statement with four fields. Keys are sorted bytewise, so "_type" is always first.
 _STATEMENT_PREFIX = b"\xa4\x65_type\x78\x1fhttps://in-toto.io/Statement/v1"
-_ANY_AUTHOR = "author"  # no rule for a statement depends on its author
 
 
 class PresubmissionError(StatementRefusedError):
@@ -79,24 +78,26 @@ class PresubmissionError(StatementRefusedError):
 class Batch:
     """A batch of CBOR-encoded attestations, with the digest of the request body.
 
-    ``statements`` may come from a fast heuristic split, which is correct whenever all items validate, because no
-    statement is a prefix of another. If one fails, ``exactly`` splits by decoding, so that the error names the right
-    item. ``sealed`` allows sealed items (specs/protocol/secrecy.md, X2). ``as_is`` skips the pre-submission check, and
+    ``sealed`` allows sealed items (specs/protocol/secrecy.md, X2). ``as_is`` skips the pre-submission check, and
     ``waivers`` lists findings to ignore (statements.md, V14). ``is_charged`` applies ``http.bytes_per_day``.
     """
 
-    statements: Sequence[bytes]
+    items: BatchItems
     digest: bytes
-    exactly: Callable[[], Sequence[bytes]] = field(repr=False)
     sealed: bool = False
     as_is: bool = False
     waivers: frozenset[str] = frozenset()
     is_charged: bool = False
 
+    @property
+    def statements(self) -> Sequence[bytes]:
+        """The encoded items. Until they are decoded, a few may be cut in the wrong place; see ``BatchItems``."""
+        return self.items.encoded
+
 
 def batch_of(statements: Sequence[bytes], *, as_is: bool = False) -> Batch:
     """Return a batch of attestations that are already split and encoded."""
-    return replace(_batch(statements, sha256(b"".join(statements)).digest(), lambda: statements), as_is=as_is)
+    return replace(_batch(statements, sha256(b"".join(statements)).digest()), as_is=as_is)
 
 
 def read_cbor_batch(body: bytes) -> Batch:
@@ -109,19 +110,8 @@ def read_cbor_batch(body: bytes) -> Batch:
     parts = body.split(_STATEMENT_PREFIX)
     head = parts[0]
     if len(parts) > 1 and (not head or head == encode_head(4, len(parts) - 1)):
-        statements: Sequence[bytes] = [_STATEMENT_PREFIX + part for part in parts[1:]]
-        return _batch(statements, digest, lambda: statements if _are_valid(statements) else split_items(body))
-    statements = split_items(body)
-    return _batch(statements, digest, lambda: statements)
-
-
-def _are_valid(statements: Sequence[bytes]) -> bool:
-    """Return whether the native extension accepts all statements, which is much faster than decoding them."""
-    if (screen := find_entry_screen()) is None:
-        return False
-    entries = [number_entry(_ANY_AUTHOR, number, statement) for number, statement in enumerate(statements)]
-    unaccepted, _tokens = screen(entries, _ANY_AUTHOR, 0, NEWEST)
-    return not unaccepted
+        return _batch([_STATEMENT_PREFIX + part for part in parts[1:]], digest, partial(split_items, body))
+    return _batch(split_items(body), digest)
 
 
 def read_json_batch(body: bytes, rules: Rules = NEWEST) -> Batch:
@@ -162,7 +152,7 @@ def read_sealed_batch(body: bytes) -> Batch:
         RequestError: HTTP-01, empty; HTTP-04, too many items.
     """
     items = split_sealed(body)
-    batch = _batch(items, sha256(body).digest(), lambda: items)
+    batch = _batch(items, sha256(body).digest())
     return replace(batch, sealed=True)
 
 
@@ -192,12 +182,12 @@ def run_presubmission_check(items: Sequence[bytes], waivers: Collection[str] = (
         raise PresubmissionError(error) from error
 
 
-def _batch(statements: Sequence[bytes], digest: bytes, exactly: Callable[[], Sequence[bytes]]) -> Batch:
+def _batch(statements: Sequence[bytes], digest: bytes, split: Callable[[], Sequence[bytes]] | None = None) -> Batch:
     check_count(len(statements))
-    return Batch(statements, digest, exactly)
+    return Batch(BatchItems(statements, split), digest)
 
 
 def _converted(slices: Sequence[str], body: bytes, rules: Rules) -> Batch:
     check_count(len(slices))
     statements = encode_json(slices, rules)
-    return _batch(statements, sha256(body).digest(), lambda: statements)
+    return _batch(statements, sha256(body).digest())

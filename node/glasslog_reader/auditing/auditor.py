@@ -24,7 +24,6 @@ from glasslog.errors import ProtocolError
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import NAME, read_version
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, open_cluster
@@ -148,11 +147,10 @@ class Auditor:
                     workers,
                     progress,
                 )
-            screen = find_entry_screen()
-            report = audit(source, policy, listener=listener, progress=progress, ahead=ahead, screen=screen)
+            report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
             search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()
             if self.collected is not None and search is not None:
-                again = audit(source, listener=search, progress=progress, ahead=workers, screen=screen)
+                again = audit(source, listener=search, progress=progress, ahead=workers)
                 if (again.root, again.findings.count) == (report.root, 0):
                     self.collected.add_foreign(search)
         if state is not None and state.resumed is not None:

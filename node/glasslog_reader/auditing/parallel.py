@@ -21,7 +21,6 @@ from glasslog.audit.listeners import AuditedBlock, ClosedHeight
 from glasslog.claims.index.attestation_index import ClaimsReader
 from glasslog.claims.index.claim_store import Batch
 from glasslog_host.errors import OperatingError
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.task_executors import Executor, Task
 from glasslog_reader.auditing.copy_identity import LogCopy, identify_copy
 from glasslog_reader.sources import open_source
@@ -183,7 +182,7 @@ def audit_range_packed(
     if identify_copy(reading.copy.location) != reading.copy:
         return b""  # this worker has another copy at that path
     with _SOURCES.open(reading, workers) as source:
-        result = audit_range(source, task, first, last, find_entry_screen())
+        result = audit_range(source, task, first, last)
     # Compressing pays only over a network, because all batches of attestations but the last are packed already.
     return b"" if result is None else pack(result, compresses=main_pid is None)
 

@@ -19,7 +19,6 @@ from glasslog.audit.parallel_ranges import decode_range, encode_range, is_prefix
 from glasslog.claims import Claims
 from glasslog.errors import DecodeError
 from glasslog_host.errors import StoreError
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_reader.auditing.copy_identity import LogCopy
 from glasslog_reader.auditing.parallel import RANGE_LEAVES, ParallelRanges
 from glasslog_reader.auditing.saved_results import CheckEach, SavedResults
@@ -108,7 +107,7 @@ class AuditState:
         """Audit a saved range in this copy. Return None if it has a finding, or other leaves than were saved."""
         prefix = _PrefixAudit(saved.end.edge.size, self.workers)
         with suppress(_PrefixEndedError):
-            audit(self.source, progress=self.progress, ahead=prefix, screen=find_entry_screen())
+            audit(self.source, progress=self.progress, ahead=prefix)
         return prefix.result if prefix.result is not None and prefix.result.end.edge == saved.end.edge else None
 
 

@@ -36,7 +36,6 @@ from glasslog.report.document import ReportDocument, SigningKey
 from glasslog.trust.policy import POLICY_BYTES_MAX, Policy, select_validators
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_reader.auditing.auditor import open_auditor, select_publisher
 from glasslog_reader.light.trust_root import FollowedPolicy, follow_source
 from glasslog_reader.sources import Upstream
@@ -109,7 +108,7 @@ def examine(
     with open_auditor() as auditor:
         claims = auditor.claims()
         followed = log.follow(order)
-        report = audit(log, followed.policy, listener=claims, screen=find_entry_screen())
+        report = audit(log, followed.policy, listener=claims)
         report.notices += followed.notices
         order = order if complete is None else complete(claims, report)
         claims = apply_trust(claims, order.trust, report)

@@ -32,7 +32,6 @@ from glasslog.crypto.tiles import join_entries
 from glasslog.encoding.statement import decode_statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import StatementEntry, decode_leaf
-from glasslog.ledger.entry_screening import Screen
 from glasslog.ledger.independence import EpochLabels
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import read_genesis
@@ -50,20 +49,18 @@ def audit(
     listener: Listener | None = None,
     progress: Callable[[int], None] | None = None,
     ahead: RangeProvider | None = None,
-    screen: Screen | None = None,
 ) -> Report:
     """Audit a snapshot of a log, and report its faults instead of raising them.
 
     ``progress`` is called with the number of audited leaves. ``ahead`` supplies ranges that were audited in parallel or
     earlier; the report is the same, but ``listener`` must then be splittable. Read errors of ``source`` propagate.
-    ``screen`` is a faster validator of entries, which changes no finding.
 
     Raises:
         ProofError: POLICY-10 or POLICY-11 if the trust policy is not in the layout that glasslog writes.
     """
     if policy is not None:
         policy.bft()
-    run = _AuditRun(source, policy, listener, progress, screen)
+    run = _AuditRun(source, policy, listener, progress)
     try:
         if ahead is not None:
             run.follow(ahead)
@@ -85,12 +82,11 @@ class _AuditRun:
         policy: Policy | None,
         listener: Listener | None,
         progress: Callable[[int], None] | None,
-        screen: Screen | None,
     ) -> None:
         self.source, self.policy, self._listener, self._progress = source, policy, listener, progress
         self.report = Report(source.label)
         self.tree = Tree(source, self.report.findings)
-        self.walk = LeafScan(self.tree, self.report.findings, screen)
+        self.walk = LeafScan(self.tree, self.report.findings)
         assumed = estimate_epochs(source)
         self.epoch_history = assumed or ()
         self.published = CheckpointCheck(source.checkpoint(), policy, self.tree, self.report, assumed)

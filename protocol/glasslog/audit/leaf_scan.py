@@ -1,8 +1,4 @@
-"""Scan a log's leaves in order, checking encoding, position, authors' chains and height-end leaves (VF4).
-
-For speed, entries are checked a block at a time, as slices of the source's bytes. They are decoded one by one only to
-locate a fault.
-"""
+"""Scan a log's leaves in order, checking encoding, position, authors' chains and height-end leaves (VF4)."""
 
 from __future__ import annotations
 
@@ -40,7 +36,6 @@ from glasslog.ledger.entry import (
     decode_leaf,
     leaf_kind,
 )
-from glasslog.ledger.entry_screening import Screen, check_entries
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
@@ -88,7 +83,7 @@ class AuditState:
 class LeafScan:
     """A sequential scan that consumes runs of leaves and reports every rule that they break."""
 
-    def __init__(self, tree: Tree, findings: Findings, screen: Screen | None = None) -> None:
+    def __init__(self, tree: Tree, findings: Findings) -> None:
         self.index = 0  # of the next leaf
         self.ended: int | None = None  # the leaf from which on all are missing
         self.is_unread = False  # stopped at a reconfiguration that needs newer software
@@ -107,7 +102,6 @@ class LeafScan:
         self._tree = tree
         self._findings = findings
         self._listeners: list[Listener] = []
-        self._screen = screen
         self._founding: list[bytes] = []
         self._change: list[bytes] = []  # of the open height: a reconfiguration and its membership leaves
         self._hashes: list[bytes] = []  # leaf hashes since the last height-end leaf
@@ -335,11 +329,7 @@ class LeafScan:
         self.entries += len(entries)
         if merkle.root(hashes) != header.entries_root:
             self._blame_entries(hashes, header, first, index)
-        try:
-            check_entries(entries, header.author, header.first, self.membership.term.rules, self._screen)
-        except ProtocolError:
-            self._blame_forms(entries, header, first)
-        else:
+        if self._audit_entries(entries, header, first):
             block = AuditedBlock(first, header, entries)
             for listener in self._listeners:
                 listener.take_block(block)
@@ -382,17 +372,21 @@ class LeafScan:
             fact = f"the entries before this header, leaves {first} to {index - 1}, are not those that {what} signs"
             self._findings.at_leaf("AUDIT-05", index, fact)
 
-    def _blame_forms(self, entries: list[bytes], header: Header, first: int) -> None:
+    def _audit_entries(self, entries: list[bytes], header: Header, first: int) -> bool:
+        """Report each invalid entry of a block, and return whether all are valid."""
         assert self.membership is not None
+        rules, are_valid = self.membership.term.rules, True
         for place, entry in enumerate(entries):
             try:
-                check_entry(entry, header.author, header.first + place, self.membership.term.rules)
+                check_entry(entry, header.author, header.first + place, rules)
             except ProtocolError as error:
+                are_valid = False
                 newer = _names_newer_kind(entry)
                 fact = "a kind of leaf that only newer software reads" if newer else str(error)
                 self._findings.at_leaf(
                     "AUDIT-04", first + place, fact, FindingKind.MISSING if newer else FindingKind.BROKEN
                 )
+        return are_valid
 
     def _audit_chain(self, header: Header, index: int, ref: Ref) -> None:
         assert self.membership is not None

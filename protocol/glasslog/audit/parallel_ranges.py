@@ -29,7 +29,6 @@ from glasslog.encoding import codec
 from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
-from glasslog.ledger.entry_screening import Screen
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.ledger.timestamps import ClockDeclaration
@@ -170,9 +169,7 @@ def _cut(run: LeafRun, last: int, membership_hashes: Sequence[bytes]) -> LeafRun
     return None
 
 
-def audit_range(
-    source: Source, task: RangeTask, first: int, last: int, screen: Screen | None = None
-) -> RangeResult | None:
+def audit_range(source: Source, task: RangeTask, first: int, last: int) -> RangeResult | None:
     """Audit from the first height end at or after size ``first`` to the first at or after size ``last``.
 
     Return None on any problem, which the main audit then finds and reports.
@@ -185,7 +182,7 @@ def audit_range(
             return None
         report, at_checkpoint = Report(""), _HeightAtSize(task.marked)
         tree = Tree(source, report.findings, start.edge)
-        walk = LeafScan(tree, report.findings, screen)
+        walk = LeafScan(tree, report.findings)
         known = epoch_history[: start.epoch]
         walk.resume(start, genesis, known)
         archive = source.archive()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from glasslog.consensus.block_budget import BlockBudget
@@ -19,6 +19,7 @@ from glasslog.errors import AdmissionError
 from glasslog.ledger.block import Ref, ref_of
 from glasslog.ledger.block_body import Block, authenticate_body
 from glasslog.ledger.ledger import BlockSummary
+from glasslog.ledger.lookup_keys import LookupKeys
 from glasslog.limits import FORK_SIBLINGS_MAX, HAVES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX, REQUEST_BLOCKS_MAX
 
 HAVES_KEPT = 10_000  # ms; every status repeats them
@@ -110,7 +111,7 @@ class BlockExchange:
             if result.error is not None:
                 r.emit(PeerMisbehaved(block.header.author, result.error.code, result.error.fact))
             elif block.ref not in r.block_pool:
-                self._store(block)
+                self._store(block, result.lookup_keys)
 
     def take_own(self, block: Block) -> bool:
         """Store a local block without verification: its entries were checked on submission."""
@@ -196,12 +197,12 @@ class BlockExchange:
             self._r.requests.answered(peer, key)
         return bool(keys)
 
-    def _store(self, block: Block) -> None:
+    def _store(self, block: Block, lookup_keys: Sequence[LookupKeys] = ()) -> None:
         r, ref, body = self._r, block.ref, BlockBody(block.leaf, block.entries)
         is_new_own = ref.author == r.config.name and not self._download.list_targets(ref)
         if is_new_own and self._budget.has_room(ref.author, ref.seq, block.body_bytes):
             self._broadcast(ref, body)  # durable since it was built (storage.md, S11)
-        r.persist(HeldBlock(ref, body.header, body.entries))
+        r.persist(HeldBlock(ref, body.header, body.entries, lookup_keys))
         r.block_pool.store(BlockSummary.of(block))
         self.has_new_blocks = True
 

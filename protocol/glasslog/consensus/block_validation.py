@@ -1,22 +1,23 @@
 """Validate blocks' entries in slices, so that an expensive block delays only its author (consensus.md, A9; T3).
 
-A block is validated on arrival while its author's allowance lasts. With the native extension, ordinary blocks do not
-exhaust it. Any other block waits in its author's queue, and each ``Tick`` gives one slice of work to the next author.
-Work is counted in the units of ``statement_scan`` and never timed, so the replica stays deterministic.
+A block is validated on arrival while its author's allowance lasts. Any other block waits in its author's queue, and
+each ``Tick`` gives one slice of work to the next author. An entry is one step, which its size limit bounds.
+Work is counted in units of about 0.25 microseconds and never timed, so the replica stays deterministic.
 """
 
 from __future__ import annotations
 
 from bisect import insort
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from glasslog.crypto.tiles import split_entries
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
-from glasslog.ledger.entry_screening import Screen, scan_entries
+from glasslog.ledger.entry import check_entry
 from glasslog.ledger.ledger import Tip
+from glasslog.ledger.lookup_keys import LookupKeys, derive_lookup_keys
 from glasslog.ledger.membership import Membership
 from glasslog.limits import HEIGHT_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 
@@ -25,22 +26,29 @@ ALLOWANCE_WORK, ALLOWANCE_MS = 50_000, 200  # per author: about 12 ms in every 2
 QUEUED_BYTES_MAX = HEIGHT_BYTES_MAX  # per author
 INVALID_MAX = PENDING_BLOCKS_PER_AUTHOR_MAX  # remembered per author
 _BLOCK_BYTES = 4_096  # of memory for a queued block, besides its data
-_STEP_WORK_MAX = 35_000  # for the largest protected header of a signed statement, which is read at once
+_ENTRY_WORK, _ITEM_WORK, _BYTES_PER_WORK = 20, 2, 64
+_SIGNED_ITEM_WORK = 8  # a signed statement's header is decoded in Python
+_REFUSAL_WORK = 150_000  # as for the densest entry, with the search for its fault
 _BLOCK_WORK = 200  # for storing a block, besides one unit for each entry
 
 
 @dataclass(frozen=True, slots=True)
 class Validated:
-    """A block whose validation has ended. An ``error`` is the fault of the block's author."""
+    """A block whose validation has ended. An ``error`` is the fault of the block's author.
+
+    A valid block has the ``lookup_keys`` of each entry, so that the node's index need not decode them again.
+    """
 
     block: Block
     error: ProtocolError | None
+    lookup_keys: Sequence[LookupKeys] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class _Job:
     block: Block
     steps: Iterator[int]
+    lookup_keys: list[LookupKeys]  # ``steps`` appends to it
 
     @property
     def size(self) -> int:
@@ -67,9 +75,8 @@ def check_quota(block: Block, membership: Membership) -> None:
 class ValidationQueue:
     """The authentic blocks whose entries are not validated yet. ``work`` is the total that has been done."""
 
-    def __init__(self, membership: Membership, screen: Screen | None = None) -> None:
+    def __init__(self, membership: Membership) -> None:
         self._membership = membership
-        self._screen = screen
         self._authors: dict[str, _Author] = {}
         self._turns: list[str] = []  # the authors with queued blocks
         self._known: set[Ref] = set()
@@ -116,7 +123,8 @@ class ValidationQueue:
             self._authors[name] = _Author()
         author = self._authors[name]
         is_first = not author.jobs
-        job = _Job(block, self._check(block, leaves if is_first else None))
+        keys: list[LookupKeys] = []
+        job = _Job(block, self._check(block, leaves if is_first else None, keys), keys)
         insort(author.jobs, job, key=lambda queued: queued.block.header.seq)
         author.size += job.size
         self._known.add(block.ref)
@@ -150,12 +158,24 @@ class ValidationQueue:
             self._turns.append(name)
         return done
 
-    def _check(self, block: Block, leaves: list[bytes] | None) -> Iterator[int]:
-        """Validate a block. One that waits is split again, because its leaves would double its memory."""
+    def _check(self, block: Block, leaves: list[bytes] | None, keys: list[LookupKeys]) -> Iterator[int]:
+        """Validate a block, and yield the work for each entry.
+
+        A block that waits is split again, because its leaves would double its memory.
+        """
         check_quota(block, self._membership)
         header, rules = block.header, self._membership.term.rules
         entries = split_entries(block.entries) if leaves is None else leaves
-        yield from scan_entries(entries, header.author, header.first, rules, self._screen)
+        for seq, entry in enumerate(entries, header.first):
+            try:
+                statement, items = check_entry(entry, header.author, seq, rules)
+            except ProtocolError as error:
+                fact = f"entry {seq} of {header.author}: {error.fact}"
+                raise type(error)(error.code, fact, error.next_step) from error
+            keys.append(derive_lookup_keys(entry, statement))
+            item_work = _SIGNED_ITEM_WORK if statement is None else _ITEM_WORK
+            del statement  # a dense one takes megabytes, and the job may wait long
+            yield _ENTRY_WORK + item_work * items + len(entry) // _BYTES_PER_WORK
 
     def _advance(self, author: _Author, until: int) -> list[Validated]:
         """Validate an author's first block until ``work`` reaches a total. Return its outcome, if there is one."""
@@ -165,10 +185,10 @@ class ValidationQueue:
                 work = next(job.steps, None)
                 if work is None:
                     self._remove(author, 0)
-                    return [Validated(job.block, None)]
+                    return [Validated(job.block, None, job.lookup_keys)]
                 self.work += work
         except ProtocolError as error:
-            self.work += _STEP_WORK_MAX  # the step that failed has not reported its work
+            self.work += _REFUSAL_WORK  # the step that failed has not reported its work
             self._remove(author, 0)
             self._known.add(job.block.ref)
             author.invalid.append(job.block.ref)

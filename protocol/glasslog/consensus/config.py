@@ -8,7 +8,6 @@ from typing import Protocol
 
 from glasslog.consensus.messages import Cosignature
 from glasslog.crypto.identity import Verify
-from glasslog.ledger.entry_screening import Screen
 from glasslog.ledger.membership import Membership
 
 
@@ -77,7 +76,6 @@ class ReplicaConfig:
 
     ``cosigners_before`` are the previous epoch's, if any, which sign the epoch transition (epochs.md, Y11).
     ``detects_rollback`` turns on A20 and A21. Nodes set it; tests also run without it, as safety must not depend on it.
-    ``screen_entries`` is a faster validator of entries, which changes the count of work and no outcome.
     """
 
     name: str
@@ -88,4 +86,3 @@ class ReplicaConfig:
     timing: Timing = Timing()
     cosigners_before: NoteScheme | None = None
     detects_rollback: bool = False
-    screen_entries: Screen | None = None

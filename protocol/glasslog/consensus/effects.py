@@ -9,7 +9,7 @@ sync may make several ``Persist`` durable. Losing any suffix of the queue in a c
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 
 from glasslog.consensus.closing_statement import ClosingStatement
@@ -31,6 +31,7 @@ from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry import Member
 from glasslog.ledger.ledger import Tip
+from glasslog.ledger.lookup_keys import LookupKeys
 from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Decision
 
@@ -146,11 +147,15 @@ type Event = PeerMessage | OwnBlock | PeerUp | PeerDown | Tick | CosignatureMade
 
 @dataclass(frozen=True, slots=True)
 class HeldBlock:
-    """A verified, unfinalized block: its header leaf and entry bundle."""
+    """A verified, unfinalized block: its header leaf and entry bundle.
+
+    A block that was just validated comes with its entries' ``lookup_keys``, which are not stored.
+    """
 
     ref: Ref
     header: bytes
     entries: bytes
+    lookup_keys: Sequence[LookupKeys] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -47,7 +47,7 @@ class ReplicaState(ABC):
         self.index = None if config.sign_vote is None else self.membership.index_of(config.name)
         quorum, some = self.membership.quorum, self.membership.faults + 1
         self.block_pool = BlockPool(Support(quorum, some, config.timing.have_wait, config.timing.without_haves))
-        self.validation = ValidationQueue(self.membership, config.screen_entries)
+        self.validation = ValidationQueue(self.membership)
         last = durable.last_final
         state = LedgerState(last.height, last.time, durable.edge, dict(durable.frontier), dict(durable.paid_until))
         self.branches = ProposalTree(self.membership, self.block_pool, durable.last_final, state)

@@ -4,8 +4,8 @@ In memory a statement is a map with the fields ``_type``, ``subject``, ``predica
 It differs from the JSON in one way: in a map named ``digest``, values that are non-empty, even-length, lowercase
 hexadecimal are byte strings. Bytes appear nowhere else, so either form determines the other.
 
-Encoding follows version 1 of the rules by default. Decoding accepts any version by default, because
-``entry.check_entry`` has already validated a log's entries.
+``read_statement`` is the one validator of encoded statements, so it decides consensus. The newest rules, which accept
+the most, are the default everywhere.
 """
 
 from __future__ import annotations
@@ -14,10 +14,13 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable
-from typing import Any, cast
+from math import isfinite
+from typing import Any, NoReturn, cast
+
+import cbor2
 
 from glasslog.encoding import codec
-from glasslog.encoding.codec import Key, Map, Value
+from glasslog.encoding.codec import INT_MIN, Key, Map, Value
 from glasslog.errors import DecodeError, OlderRulesError
 from glasslog.limits import CBOR_DEPTH_MAX, STATEMENT_BYTES_MAX, SUBJECTS_MAX
 from glasslog.rule_versions import NEWEST, Rules
@@ -32,8 +35,9 @@ STATEMENT_DEPTH_MAX = CBOR_DEPTH_MAX - 1
 JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 
 _FIELDS = {"_type", "subject", "predicateType", "predicate"}
-_STRINGS = bytes, str
-_PLAIN = frozenset((str, int, bool))  # most values, which need no check outside a digest
+_PLAIN = frozenset((str, int, bool))  # most values, which are the same in JSON
+_TOO_DEEP = f"nested deeper than {STATEMENT_DEPTH_MAX} at {{}}"
+_LOCATED_ITEMS_MAX = 8_192  # in a larger statement, finding the byte of a fault would take longer than validation
 _ADOPT = (
     "or ask the log's operators to adopt the newest rules, which accept it; they begin with "
     "`glasslog network change propose -o rules.change`"
@@ -67,43 +71,98 @@ def decode_statement(data: bytes, rules: Rules = NEWEST) -> Statement:
     Raises:
         DecodeError: CBOR-nn not canonical, STMT-nn not a statement.
     """
-    value = codec.decode(data, size_max=STATEMENT_BYTES_MAX, text_keys_only=True, depth_max=STATEMENT_DEPTH_MAX)
-    check_statement(value, rules)
-    return cast("Statement", value)
+    return read_statement(data, rules)[0]
+
+
+def read_statement(data: bytes, rules: Rules) -> tuple[Statement, int]:
+    """Validate an encoded statement. Return it, and its number of fields and list items, which determines the cost.
+
+    cbor2 reads more than the log allows. Bytes are therefore accepted only if their value is within the data model,
+    and they are that value's one encoding, so a lax decoder cannot let anything in.
+
+    Raises:
+        DecodeError: CBOR-nn not canonical, STMT-nn not a statement.
+    """
+    if len(data) > STATEMENT_BYTES_MAX:
+        raise DecodeError("CBOR-01", f"{len(data)} bytes, at most {STATEMENT_BYTES_MAX} allowed")
+    try:
+        return _decode_canonical(data, rules)
+    except (cbor2.CBORDecodeError, DecodeError) as refusal:
+        raise _explain(data, refusal) from None
+
+
+def _decode_canonical(data: bytes, rules: Rules) -> tuple[Statement, int]:
+    # 1. Decode. Tags, and keys that are not strings, are refused at once, because reading them can be expensive.
+    value = cbor2.loads(data, semantic_decoders=_NO_TAGS, strict_hashable_types=True, max_depth=CBOR_DEPTH_MAX)
+
+    # 2. Check the value.
+    statement = check_fields(value, rules)
+    survey = _check_values(statement)
+    if survey.has_foreign:
+        raise DecodeError("CBOR-13", "a value is not true, false, null, a finite float or an integer from -2^63")
+    if not survey.is_sorted:
+        raise DecodeError("CBOR-03", "map keys out of order")
+
+    # 3. Encode it again. With sorted keys, the canonical mode changes only floats, and it is several times slower.
+    if cbor2.dumps(statement, canonical=survey.has_floats) != data:
+        raise DecodeError("CBOR-08", "the bytes are not the canonical encoding of their value")
+    return statement, survey.items
+
+
+class _NoTags(dict[int, Any]):
+    """A table of tag decoders that refuses every tag, so that none of cbor2's own decoders runs."""
+
+    def __missing__(self, tag: int) -> NoReturn:
+        raise ValueError(f"tag {tag} is not allowed")
+
+
+_NO_TAGS = _NoTags()
+
+
+def _explain(data: bytes, refusal: cbor2.CBORDecodeError | DecodeError) -> DecodeError:
+    """Return the error for a statement that is already refused: the first fault of its encoding, if it has one.
+
+    The codes of such faults are frozen, and cbor2 has neither codes nor offsets, so the log's general decoder names it.
+    """
+    try:
+        codec.decode(
+            data,
+            size_max=STATEMENT_BYTES_MAX,
+            text_keys_only=True,
+            depth_max=STATEMENT_DEPTH_MAX,
+            items_max=_LOCATED_ITEMS_MAX,
+        )
+    except DecodeError as fault:
+        if fault.code != "CBOR-16":
+            return fault
+    if isinstance(refusal, DecodeError):
+        return refusal
+    code = "CBOR-02" if isinstance(refusal, cbor2.CBORDecodeEOF) else "STMT-07"
+    return DecodeError(code, f"the statement cannot be decoded: {refusal.__cause__ or refusal}")
 
 
 def check_statement(value: Value, rules: Rules = NEWEST) -> None:
-    """Validate a decoded statement. ``codec`` checks canonical form and size.
-
-    These are the only rules that look at content, and ``statement_scan`` depends on that.
+    """Validate a statement in memory. Its size, and values that have no encoding, are left to ``encode_statement``.
 
     Raises:
         DecodeError: STMT-05 to STMT-13.
     """
-    fields = check_fields(value, rules)
-    for name in ("subject", "predicate"):
-        if name in fields:
-            _check_strings(fields[name], (None, name), 2)
-    for more in () if fields.keys() <= _FIELDS else sorted(fields.keys() - _FIELDS, key=repr):
-        if not isinstance(more, str):
-            raise DecodeError("STMT-07", "the statement has a field whose name is not text")
-        _check_strings(fields[more], (None, more), 2)
+    _check_values(check_fields(value, rules))
 
 
 def check_fields(value: Value, rules: Rules) -> Statement:
-    """Check a statement's own fields and its subjects, and return it. No number and no other container is read."""
+    """Check a statement's own fields and its subjects, and return it. No other check depends on ``rules``."""
     if not isinstance(value, dict):
         raise DecodeError("STMT-07", "the statement is not an object")
     if value.get("_type") != STATEMENT_TYPE:
         raise DecodeError("STMT-08", f"_type is not {STATEMENT_TYPE}")
-    unknown = value.keys() - _FIELDS
-    if unknown and not rules.any_statement:
+    if not rules.any_statement and (unknown := value.keys() - _FIELDS):
         fact = f"unknown field {min(map(repr, unknown))}, which rules version {rules.version} refuses"
         raise OlderRulesError("STMT-07", fact, f"move it into the predicate, {_ADOPT}")
     predicate_type = value.get("predicateType")
     if not isinstance(predicate_type, str) or not _URI.fullmatch(predicate_type):
         raise DecodeError("STMT-12", "predicateType is missing or not a URI such as https://slsa.dev/provenance/v1")
-    if not isinstance(value.get("predicate", {}), dict):
+    if "predicate" in value and not isinstance(value["predicate"], dict):
         raise DecodeError("STMT-07", "predicate is not an object")
     _check_subjects(value.get("subject"), rules)
     return value
@@ -126,53 +185,113 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
         digest = subject.get("digest")
         if not isinstance(digest, dict) or not digest:
             raise DecodeError("STMT-11", f"subject[{index}].digest is missing or has no digest, such as sha256")
-        if not all(algorithm and value and isinstance(value, str | bytes) for algorithm, value in digest.items()):
-            raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
+        for algorithm, value in digest.items():
+            if not (algorithm and value and isinstance(value, (bytes, str))):
+                raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
 
 
-type _Path = tuple[_Path | None, Key]
+class _Survey:
+    """What a check of a statement's values notes for the check of its encoding."""
+
+    items = 0  # fields and list items
+    is_sorted = True
+    has_floats = False
+    has_foreign = False  # a value that has no encoding in the log
 
 
-def _check_strings(value: Value, path: _Path, depth: int) -> None:
-    """Require bytes exactly where a digest is hexadecimal in JSON (STMT-13), and JSON's types everywhere else."""
-    if isinstance(value, dict):
-        if depth > STATEMENT_DEPTH_MAX:
-            raise _too_deep(path)
-        in_digest = path[1] == "digest"
-        for key, item in value.items():
-            if not isinstance(key, str):
-                raise DecodeError("STMT-07", f"{_show(path)} has a field whose name is not text")
-            if in_digest and isinstance(item, _STRINGS):
-                check_digest(item, (path, key))
-            elif type(item) not in _PLAIN:
-                _check_strings(item, (path, key), depth + 1)
-    elif isinstance(value, list):
-        if depth > STATEMENT_DEPTH_MAX:
-            raise _too_deep(path)
-        for index, item in enumerate(value):
-            _check_strings(item, (path, index), depth + 1)
-    elif isinstance(value, bytes | codec.Tagged):
-        raise DecodeError("STMT-13", f"{_show(path)} holds bytes outside a digest")
+class _MisplacedError(Exception):
+    """A value that is not allowed where it is. Its path is collected on the way out, so valid values need none."""
+
+    def __init__(self, code: str, template: str) -> None:
+        super().__init__()
+        self.code = code
+        self.template = template  # of the message, with ``{}`` for the path
+        self.path = ""
 
 
-def _too_deep(path: _Path) -> DecodeError:
-    return DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX} at {_show(path)}")
+def _check_values(statement: Statement) -> _Survey:
+    """Check the nesting, that names are text, and that bytes are exactly where JSON has a hexadecimal digest."""
+    survey = _Survey()
+    try:
+        _check_map(statement, False, 1, survey)
+    except _MisplacedError as error:
+        place = error.path.removeprefix(".") or "the statement"
+        raise DecodeError(error.code, error.template.format(place)) from None
+    return survey
 
 
-def check_digest(item: bytes | str, path: _Path) -> None:
-    """Raise STMT-13 unless this value of a digest map has the type that its JSON form determines."""
-    if not item and isinstance(item, bytes):
-        raise DecodeError("STMT-13", f"{_show(path)} is empty bytes where JSON can only have empty text")
-    if isinstance(item, str) and _HEX.fullmatch(item):
-        raise DecodeError("STMT-13", f"{_show(path)} is hexadecimal text, but must be encoded as bytes")
+def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Survey) -> None:
+    if depth > STATEMENT_DEPTH_MAX:
+        raise _MisplacedError("STMT-05", _TOO_DEEP)
+    survey.items += len(fields)
+    last_name, last_size = "", -1
+    for name, item in fields.items():
+        if type(name) is not str:
+            raise _MisplacedError("STMT-07", "{} has a field whose name is not text")
+
+        # Canonical keys are sorted by size, and then by their UTF-8, whose order is that of code points.
+        size = len(name) if name.isascii() else len(name.encode(errors="surrogatepass"))
+        if size <= last_size and (size < last_size or name < last_name):
+            survey.is_sorted = False
+        last_name, last_size = name, size
+
+        # The commonest kinds are handled here, because a call for each would double the time.
+        kind = type(item)
+        try:
+            if kind is str or kind is bytes:
+                if is_digest:
+                    _check_digest(item)
+                elif kind is bytes:
+                    _check_scalar(item, survey)
+            elif kind is dict:
+                _check_map(item, name == "digest", depth + 1, survey)
+            elif kind is list:
+                _check_list(item, depth + 1, survey)
+            elif kind is not int or item < INT_MIN:
+                _check_scalar(item, survey)
+        except _MisplacedError as error:
+            error.path = f".{name}{error.path}"
+            raise
 
 
-def _show(path: _Path | None) -> str:
-    names: list[str] = []
-    while path is not None:
-        path, key = path
-        names.append(f"[{key}]" if isinstance(key, int) else f".{key!s}")
-    return "".join(reversed(names)).lstrip(".")
+def _check_list(items: list[Any], depth: int, survey: _Survey) -> None:
+    if depth > STATEMENT_DEPTH_MAX:
+        raise _MisplacedError("STMT-05", _TOO_DEEP)
+    survey.items += len(items)
+    index = 0
+    try:
+        for item in items:
+            kind = type(item)
+            if kind is dict:
+                _check_map(item, False, depth + 1, survey)
+            elif kind is list:
+                _check_list(item, depth + 1, survey)
+            else:
+                _check_scalar(item, survey)
+            index += 1
+    except _MisplacedError as error:
+        error.path = f"[{index}]{error.path}"
+        raise
+
+
+def _check_digest(digest: bytes | str) -> None:
+    if type(digest) is str:
+        if _HEX.fullmatch(digest):
+            raise _MisplacedError("STMT-13", "{} is hexadecimal text, but must be encoded as bytes")
+    elif not digest:
+        raise _MisplacedError("STMT-13", "{} is empty bytes where JSON can only have empty text")
+
+
+def _check_scalar(item: object, survey: _Survey) -> None:
+    """Check a value that is neither a map, a list nor a digest."""
+    if item is None or type(item) is str or type(item) is bool or (type(item) is int and item >= INT_MIN):
+        return
+    if type(item) is float and isfinite(item):
+        survey.has_floats = True
+    elif isinstance(item, bytes | codec.Tagged):
+        raise _MisplacedError("STMT-13", "{} holds bytes outside a digest")
+    else:
+        survey.has_foreign = True
 
 
 def from_json(text: str | bytes) -> Statement:
@@ -240,7 +359,7 @@ def _read_integer(digits: str) -> int | float:
     if digits == "-0":
         return -0.0  # the only float that JSON can write as an integer
     value = int(digits) if len(digits) <= _INTEGER_DIGITS_MAX else None
-    if value is None or not codec.INT_MIN <= value <= codec.INT_MAX:
+    if value is None or not INT_MIN <= value <= codec.INT_MAX:
         raise DecodeError("STMT-04", f"the integer {digits[:24]} does not fit 64 bits: write it as a string")
     return value
 

@@ -10,11 +10,10 @@ predicate loads. The cache never reports a fault: whatever it does not pass gets
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable
 from dataclasses import dataclass, field
 from typing import Any, cast
 
-from glasslog.encoding.codec import read_head
 from glasslog.errors import DecodeError
 from glasslog.gate.credential_patterns import Role, may_hold_secret, names_secret
 from glasslog.gate.secret_scan import VALUE_NAMES, find_argument_role, find_title, is_jwk_secret, search_text
@@ -26,8 +25,6 @@ from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind
 _STRUCTURE_SIZE_MAX = 4 << 20
 _TEXTS_SIZE_MAX = 1 << 20
 _PATH_SIZE, _VALUE_SIZE = 500, 100
-_BYTES, _TEXT = 2, 3  # major types of CBOR
-_NUMBERS = (0, 1, 7)
 
 
 @dataclass(slots=True)
@@ -183,20 +180,3 @@ def _describe_map(fields: dict[str, Any]) -> Hashable:
 
 def _has_objection(kind: ValueKind | None) -> bool:
     return isinstance(kind, TextKind) and kind.objection is not None
-
-
-def are_alike(items: Sequence[bytes]) -> bool:
-    """Return whether items of canonical CBOR equal the first in all but the bytes of their digests and numbers."""
-    first, size = items[0], len(items[0])
-    if len(items[-1]) != size or len(set(map(len, items))) > 1:
-        return False
-    joined, at = bytearray().join(items), 0
-    zeros = bytearray(len(items))
-    while at < size:
-        major, argument, after = read_head(first, at)
-        end = after + argument if major in (_BYTES, _TEXT) else after
-        if major == _BYTES or major in _NUMBERS:
-            for column in range(after if major == _BYTES else at + 1, end):
-                joined[column::size] = zeros
-        at = end
-    return joined.startswith(memoryview(joined)[size:])  # each item equals the next

@@ -21,7 +21,7 @@ from glasslog.encoding.statement import Statement, check_statement, decode_state
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
 from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
-from glasslog.gate.structure_cache import StructureCache, are_alike
+from glasslog.gate.structure_cache import StructureCache
 from glasslog.limits import CBOR_DEPTH_MAX
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
@@ -258,16 +258,22 @@ class Gate:
         faults = list[Fault]()
         for position, item in enumerate(items, first):
             statement: Any = cbor2.loads(item) if item[0] >> 5 == _MAP else None
-            if statement is None or not self._cache.admits(statement):
-                found = list(find_item_faults(item) if statement is None else find_statement_faults(statement))
-                faults += [replace(fault, statement=position) for fault in found if fault.waiver not in waivers]
-                if found or statement is None:
-                    continue  # a statement that needed a waiver must not vouch for others
-                self._cache.learn(statement)
-            # Only a glasslog predicate restricts the values of digests and numbers.
-            if position == first and len(items) > 1 and statement["predicateType"] not in BY_TYPE and are_alike(items):
-                break
+            faults += self.find_faults_at(position, item, statement, waivers)
         return faults
+
+    def find_faults_at(
+        self, position: int, item: bytes, statement: Statement | None, waivers: Collection[str]
+    ) -> list[Fault]:
+        """Return the findings in one item that are not waived. ``statement`` is its value, if it is a statement."""
+        if statement is None:
+            found = list(find_item_faults(item))
+        elif self._cache.admits(cast("dict[str, Any]", statement)):
+            return []
+        else:
+            found = list(find_statement_faults(statement))
+            if not found:  # a statement that needed a waiver must not vouch for others
+                self._cache.learn(cast("dict[str, Any]", statement))
+        return [replace(fault, statement=position) for fault in found if fault.waiver not in waivers]
 
 
 GATE = Gate()  # one per process, so that all callers share its cache

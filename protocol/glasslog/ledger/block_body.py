@@ -1,6 +1,6 @@
 """Build and authenticate the body of an attestation block: the entries that its header signs (specs/protocol/log.md).
 
-``authenticate_body`` shows that a header signs the entries, and ``entry_screening`` then validates each of them.
+``authenticate_body`` shows that a header signs the entries, and ``check_entry`` then validates each of them.
 A verifier of proofs needs only the header, which is in ``block``.
 """
 

@@ -15,8 +15,9 @@ from typing import assert_never
 import cbor2
 
 from glasslog.crypto import cose
-from glasslog.encoding import codec, statement
-from glasslog.encoding.codec import ArrayReader, Value
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Tagged, Value
+from glasslog.encoding.statement import Statement, read_statement
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
 from glasslog.rule_versions import FIRST, NEWEST, Rules
@@ -26,6 +27,7 @@ WAIVED_GENESIS_VERSION = 2  # of a log whose members waive the consortium's rule
 ED25519_BYTES = 32
 MLDSA44_BYTES = 1312
 QUOTA_MAX = (1 << 32) - 1
+_SIGNED_ITEMS_MAX = 64  # a valid signed statement has five outside its protected header
 
 _JURISDICTION = re.compile(r"[A-Z]{2,8}")
 _ORIGIN = re.compile(r"[!-*,-~]{1,255}")  # a C2SP key name, kept to printable ASCII: no space, no "+"
@@ -195,26 +197,48 @@ def number_entry(author: str, seq: int, statement_cbor: bytes) -> bytes:
     return entry_prefix(LeafKind.STATEMENT, author, seq) + statement_cbor
 
 
-def check_entry(data: bytes, author: str, seq: int, rules: Rules = FIRST) -> None:
+type CheckedEntry = tuple[Statement | None, int]
+"""The statement of a valid attestation entry, or None for other entries, and the number of items that were decoded."""
+
+
+def check_entry(data: bytes, author: str, seq: int, rules: Rules = FIRST) -> CheckedEntry:
     """Fully validate one entry of a block under its epoch's rules.
 
     Raises:
         DecodeError: ENTRY-01 to ENTRY-03, CBOR-nn, STMT-nn or COSE-nn.
     """
+    if data.startswith(STATEMENT_START):
+        return read_statement(_remove_prefix(data, LeafKind.STATEMENT, author, seq), rules)
     kind = leaf_kind(data)
     if kind is LeafKind.SIGNED:
-        cose.parse_signed_statement(data)
-        return
+        signed = cose.parse_signed_statement(data, items_max=_SIGNED_ITEMS_MAX)
+        return None, _count_items(signed.headers)
     if kind not in (LeafKind.STATEMENT, LeafKind.SEALED):
         raise DecodeError("ENTRY-02", f"a leaf of kind {kind.value} is not an author's entry")
+    commitment = _remove_prefix(data, kind, author, seq)  # fails for an attestation in an array of another length
+    if len(commitment) != 34 or not commitment.startswith(b"\x58\x20"):
+        raise DecodeError("ENTRY-01", "the commitment of a sealed entry is not 32 bytes")
+    return None, 0
+
+
+def _remove_prefix(data: bytes, kind: LeafKind, author: str, seq: int) -> bytes:
     prefix = entry_prefix(kind, author, seq)
     if not data.startswith(prefix):
         raise DecodeError("ENTRY-03", f"the entry does not have the expected author {author} and number {seq}")
-    rest = data[len(prefix) :]
-    if kind is LeafKind.STATEMENT:
-        statement.decode_statement(rest, rules)
-    elif len(rest) != 34 or not rest.startswith(b"\x58\x20"):
-        raise DecodeError("ENTRY-01", "the commitment of a sealed entry is not 32 bytes")
+    return data[len(prefix) :]
+
+
+def _count_items(value: Value) -> int:
+    items, keys = [value], 0
+    for item in items:  # grows while it is walked
+        if isinstance(item, dict):
+            items.extend(item.values())
+            keys += len(item)
+        elif isinstance(item, list):
+            items.extend(item)
+        elif isinstance(item, Tagged):
+            items.append(item.value)
+    return len(items) + keys
 
 
 # --- any leaf -------------------------------------------------------------------------------------

@@ -13,6 +13,7 @@ from itertools import permutations
 from pathlib import Path
 from threading import Thread
 
+import cbor2
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -49,7 +50,6 @@ from glasslog_store.rollback_guard import NEW_KEYS, create_guard
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
 from support.example_counts import few
-from support.native_switch import needs_kernel, without_kernel
 
 MEMBERS = {
     "a.example": MemberDetails("a.example", Role.VALIDATOR, "DE", "192.0.2.1:7001", "https://log.a.example"),
@@ -292,14 +292,14 @@ def check(node: testnets.TestnetNode) -> tuple[int, dict[str, dict[str, object]]
     return status, {each["what"]: each for each in json.loads(printed)["checks"]}
 
 
-@needs_kernel
-def test_check_reports_a_missing_native_extension_without_failing(node: testnets.TestnetNode) -> None:
+def test_check_reports_a_cbor_library_that_changes_a_verdict(
+    node: testnets.TestnetNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert "cbor2" not in check(node)[1]
+    dumps = cbor2.dumps
+    monkeypatch.setattr(cbor2, "dumps", lambda value, **_: dumps(value))
     status, found = check(node)
-    assert "native extension" not in found
-    with without_kernel():
-        status_without, found = check(node)
-    assert (status_without, found["native extension"]["well"]) == (status, True)
-    assert "not in use: GLASSLOG_KERNEL=off" in str(found["native extension"]["fact"])
+    assert (status, found["cbor2"]["code"]) == (2, "EXTRA-02")
 
 
 def test_governance_key_among_a_node_s_keys_is_moved_by_the_command_that_check_names(

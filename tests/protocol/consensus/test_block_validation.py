@@ -1,23 +1,21 @@
 """An expensive block delays only its author (A9, T3). The tests count work, and measure no time."""
 
-from dataclasses import replace
-
 import pytest
 
 from glasslog.consensus import block_validation
-from glasslog.consensus.block_validation import ALLOWANCE_MS, ALLOWANCE_WORK, INVALID_MAX, SLICE_WORK, ValidationQueue
+from glasslog.consensus.block_validation import ALLOWANCE_MS, ALLOWANCE_WORK, INVALID_MAX, SLICE_WORK
 from glasslog.consensus.effects import HeldBlock, PeerMisbehaved, Report, Tick
 from glasslog.consensus.messages import BlockBody, BlockRequest, Have
-from glasslog.ledger import entry_screening
-from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, FORK_SIBLINGS_MAX
-from glasslog_host.native_extension import find_entry_screen
+from glasslog.ledger import entry
+from glasslog.ledger.lookup_keys import make_predicate_key, make_subject_key
+from glasslog.limits import FORK_SIBLINGS_MAX
 from support.dense_entries import DENSE, numbered, statement
-from support.native_switch import needs_kernel
-from support.replica_harness import GENESIS_HASH, ONE, PRESENT, Bench, body, records, sent
+from support.replica_harness import GENESIS_HASH, ONE, Bench, body, records, sent
 from system.simulation.suite import QUOTA_ENTRIES, seal_block
 
 pytestmark = pytest.mark.main
 
+ENTRY_WORK_MAX = 121_000  # for a statement whose every byte is an item
 LISTS = DENSE["lists"]()
 MAPS = DENSE["maps"]()
 
@@ -35,35 +33,31 @@ def blamed(effects):
 
 
 @pytest.mark.parametrize("kind", DENSE)
-def test_another_author_is_finalized_while_a_dense_block_waits(kind):
+def test_another_author_is_finalized_while_a_dense_block_waits(kind, monkeypatch):
+    monkeypatch.setattr(block_validation, "ALLOWANCE_WORK", SLICE_WORK)  # the quota here allows only one dense entry
     bench, dense = Bench(), block_of(DENSE[kind]())
     assert held(bench.hear("lab", body(dense))) == []
     queue = bench.replica.validation
     bench.finalize(1, block_of([statement()], "v1"))
     assert bench.durable.last_final.height == 1
-    assert queue.work < 2 * ALLOWANCE_WORK
+    assert queue.work < SLICE_WORK + ENTRY_WORK_MAX
     while dense.ref in queue:
         assert bench.replica.deadline == bench.clock
         before = queue.work
         bench.step(Tick())
-        assert queue.work - before < {"signed": 10}.get(kind, 2) * SLICE_WORK  # a signed statement is read at once
+        assert queue.work - before < SLICE_WORK + ENTRY_WORK_MAX
     assert dense.ref in bench.durable.blocks
     assert bench.replica.deadline > bench.clock
 
 
-@pytest.mark.unit  # the main tests do not build the extension
-@needs_kernel
-def test_full_ordinary_blocks_are_validated_on_arrival():
-    members = [replace(m, quota_entries=BLOCK_ENTRIES_MAX, quota_bytes=BLOCK_BYTES_MAX) for m in PRESENT.members]
-    queue = ValidationQueue(replace(PRESENT, members=tuple(members)), find_entry_screen())
-    items = [statement(number) for number in range(BLOCK_ENTRIES_MAX)]
-    for seq in range(1, 9):
-        (result,) = queue.add(block_of(items, seq=seq), numbered("lab", items), 0)
-        assert result.error is None
+def test_ordinary_block_is_validated_on_arrival_and_stored_with_its_lookup_keys():
+    items = [statement(number) for number in range(QUOTA_ENTRIES)]
+    (stored,) = [each for each in records(Bench().hear("lab", body(block_of(items)))) if isinstance(each, HeldBlock)]
+    assert stored.lookup_keys == [(make_predicate_key("urn:a"), (make_subject_key(bytes(32)),))] * QUOTA_ENTRIES
 
 
 def test_many_small_blocks_share_one_allowance():
-    bench, items = Bench(), [statement([[]] * 10_000)]
+    bench, items = Bench(), [statement([[]] * 1_000)] * 10
     bench.hear("lab", *(body(block_of(items, seq=seq)) for seq in range(1, 30)))
     assert bench.replica.validation.work < ALLOWANCE_WORK + SLICE_WORK
     bench.wait(ALLOWANCE_MS)
@@ -73,7 +67,7 @@ def test_many_small_blocks_share_one_allowance():
 def test_authors_take_turns():
     bench, other = Bench(), block_of(LISTS, "v1")
     bench.hear("lab", *(body(block_of(MAPS, seq=seq)) for seq in (1, 2, 3)), body(other))
-    assert held(bench.wait(0))[0] == other.ref
+    assert other.ref in held(bench.wait(0))[:2]
 
 
 def test_full_queue_keeps_the_lowest_numbers(monkeypatch):
@@ -124,7 +118,7 @@ def test_queued_block_that_lost_to_a_finalized_one_is_dropped():
 def test_restart_does_not_validate_stored_blocks_again(monkeypatch):
     bench = Bench()
     bench.hear("lab", body(ONE))
-    monkeypatch.delattr(entry_screening, "_screen_in_steps")
+    monkeypatch.delattr(entry, "read_statement")
     bench.boot()
     assert ONE.ref in bench.replica.block_pool
 

@@ -15,7 +15,7 @@ import pytest
 from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog.gate import credential_patterns, secret_scan, structure_cache
 from glasslog.gate.secret_scan import search, search_text
-from glasslog.gate.structure_cache import StructureCache, are_alike
+from glasslog.gate.structure_cache import StructureCache
 from glasslog.gate.submission_check import Gate, find_item_faults
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment
@@ -184,16 +184,12 @@ def test_random_changes_are_judged_as_by_the_full_check() -> None:
     assert 200 < len(set(compare(gate, items))) < 550
 
 
-def test_batch_of_one_layout_is_judged_by_its_first_only_if_no_other_byte_differs() -> None:
+def test_secret_is_found_anywhere_in_a_batch_of_one_layout() -> None:
     random, harmless = Random(4), "x" * len(TOKEN)
     batch = [encode(make_foreign({"a": harmless, "n": 256 + n}, random.randbytes(32))) for n in range(1_000)]
-    assert are_alike(batch)
     for at in (0, 1, 500, 999):
         changed = [*batch[:at], batch[at].replace(harmless.encode(), TOKEN.encode()), *batch[at + 1 :]]
         assert [fault.statement for fault in Gate().find_faults(changed)] == [at]
-    item = batch[0]
-    free = [at for at in range(len(item)) if are_alike([item, item[:at] + bytes([item[at] ^ 1]) + item[at + 1 :]])]
-    assert len(free) == 32 + 2, "the bytes of the digest and of the number"
 
 
 def test_varied_attestations_share_a_structure_and_each_text_is_scanned_once(monkeypatch: pytest.MonkeyPatch) -> None:

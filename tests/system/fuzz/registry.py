@@ -14,7 +14,6 @@ from system.fuzz.targets import (
     formats,
     http,
     light,
-    native_entries,
     network,
     node,
     proofs,
@@ -45,7 +44,6 @@ TARGETS: dict[str, Target] = {
         witnesses,
         light,
         scitt,
-        native_entries,
     )
     for target in group.TARGETS
 }

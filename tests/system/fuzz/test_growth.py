@@ -19,7 +19,7 @@ from glasslog.crypto.tiles import split_entries
 from glasslog.encoding import codec
 from glasslog.encoding.statement import decode_statement, from_json
 from glasslog.errors import ProtocolError
-from glasslog.ledger.entry_screening import check_entries
+from glasslog.ledger.entry import check_entry
 from glasslog.rule_versions import FIRST
 from glasslog.trust.policy import Policy
 from glasslog_artifacts.weights.model_file_grouping import read_index
@@ -88,7 +88,8 @@ def policy_of(count: int) -> bytes:
 
 
 def check_bundle(data: bytes) -> object:
-    check_entries(split_entries(data), "lab", 0, FIRST)
+    for seq, entry in enumerate(split_entries(data)):
+        check_entry(entry, "lab", seq, FIRST)
     return None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator
 from mmap import mmap
 from pathlib import Path
@@ -15,14 +14,13 @@ from glasslog.consensus import replica
 from glasslog.crypto import merkle, tiles
 from glasslog.encoding import codec, statement
 from glasslog.errors import ProtocolError
-from glasslog.ledger import entry_scan, entry_screening
+from glasslog.ledger import entry
 from glasslog.ledger.block import Header
-from glasslog.search_index import name_lists, search_keys
-from glasslog_host.native_extension import has_native_extension
 from glasslog_node import config
 from glasslog_node.api import public_routes
 from glasslog_node.network import frames, yamux
-from glasslog_store import schema, search_index
+from glasslog_store import schema
+from support import complete_blocks
 from system.fuzz.corpus import read_folder
 from system.fuzz.engines import COUNTERS, Recorder, run_own
 from system.fuzz.registry import TARGETS
@@ -76,9 +74,9 @@ PLANTED: list[tuple[str, str, Plant]] = [
     ("codec", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
     ("leaf", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
     ("message", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
-    ("statement", "bytes outside digests", lambda m: m.setattr(statement, "_check_strings", nothing)),
-    ("shapes", "no check", lambda m: m.setattr(entry_scan, "scan_statement", lambda *_: ())),
-    ("block", "no check of entries", lambda m: m.setattr(entry_screening, "check_entry", nothing)),
+    ("statement", "bytes outside digests", lambda m: m.setattr(statement, "_check_scalar", nothing)),
+    ("shapes", "no check", lambda m: m.setattr(entry, "read_statement", nothing)),
+    ("block", "no check of entries", lambda m: m.setattr(complete_blocks, "check_entry", nothing)),
     ("evidence", "no signatures", lambda m: m.setattr(agreement_targets, "verify", lambda *_: True)),
     ("replica", "a fault that is not caught", lambda m: m.setattr(replica.Replica, "_drive", fail_on_certificates)),
     ("merkle", "no root", lambda m: m.setattr(merkle, "verify_inclusion", nothing)),
@@ -95,14 +93,6 @@ PLANTED: list[tuple[str, str, Plant]] = [
     ("rows", "other bytes", lambda m: m.setattr(schema, "tip_value", lambda tip: bytes(48))),
     ("header", "another payload", lambda m: m.setattr(Header, "encode", lambda self: b"")),
 ]
-if has_native_extension():  # these change Python, so that the extension differs from it
-    PLANTED += [
-        ("native-entries-1", "fewer subjects", lambda m: m.setattr(statement, "SUBJECTS_MAX", 63)),
-        ("native-entries-2", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
-        ("native-entries-3", "other rows", lambda m: m.setattr(search_index, "_RELAYED", b"\xfd")),
-        ("native-entries-3", "other terms", lambda m: m.setattr(search_keys, "_HEX", re.compile("(?:[0-9a-f]{2})+"))),
-        ("native-entries-3", "shorter names", lambda m: m.setattr(name_lists, "_NAME_MAX", 254)),
-    ]
 
 
 @pytest.mark.parametrize(

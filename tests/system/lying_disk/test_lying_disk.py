@@ -1,11 +1,8 @@
 """Real nodes on disks that lie: a sample of the campaign, and the faults that it meets too seldom."""
 
 import os
-import shutil
 import signal
 import subprocess
-from importlib.util import find_spec
-from pathlib import Path
 
 import httpx
 import pytest
@@ -142,21 +139,6 @@ def test_a_damaged_file_of_the_archive_is_replaced(network, tmp_path_factory):
     network.start(victim)
     network.wait(lambda: network.get(victim, "/tile/entries/001") == right, "it is served again")
     assert (archive / "tile/entries/001").read_bytes() == right
-
-
-def test_a_truncated_native_extension_is_turned_off(network, tmp_path, monkeypatch):
-    if (spec := find_spec("glasslog_kernel")) is None:
-        pytest.skip("needs the native extension")
-    victim = network.validators[-1]
-    copy = shutil.copytree(Path(spec.origin).parent, tmp_path / "glasslog_kernel")
-    (library,) = copy.glob("native.*")
-    os.truncate(library, library.stat().st_size // 2)
-    network.stop(victim)
-    with monkeypatch.context() as patch:
-        patch.setenv("PYTHONPATH", str(tmp_path))
-        network.start(victim)
-    network.wait_until_ready(victim)
-    assert any("native extension is damaged" in line for line in network.read_log(victim)[-20:])
 
 
 def test_a_fatal_signal_without_damage_is_reported_as_a_bug(network, monkeypatch):

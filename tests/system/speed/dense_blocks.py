@@ -23,7 +23,8 @@ FAULTY = """
 import runpy
 from glasslog_node.submission.service import Author
 from glasslog_store import search_index
-Author._validated = lambda self, batch: batch.statements
+async def accept(self, batch): pass
+Author._validate = accept
 search_index._rows_of = lambda *_: ()
 runpy.run_module("glasslog_cli", run_name="__main__")
 """

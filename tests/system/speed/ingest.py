@@ -1,12 +1,11 @@
-"""Measure a network with the native extension, without it, and of release 0.6.0.
+"""Measure a network of this checkout, and one of an earlier release.
 
 Run ``PYTHONPATH=tests .venv/bin/python -m system.speed.ingest RELEASE/bin/glasslog`` on an idle Linux machine.
-The three take turns in each round. The loads are those of the rows ledger-sustained, ledger-p50, ledger-idle and
-ledger-rate of ``glasslog bench compare``, which compares only two installations, and reports less about each.
+The two take turns in each round. The loads are those of the rows ledger-sustained, ledger-p50, ledger-idle and
+ledger-rate of ``glasslog bench compare``, which reports less about each.
 """
 
 import argparse
-import os
 import sys
 import tempfile
 from pathlib import Path
@@ -15,7 +14,6 @@ from statistics import median
 import trio
 
 from glasslog.search_index.shards import LARGE
-from glasslog_host.native_extension import SWITCH, why_no_native_extension
 from glasslog_trials.bench.compare.ledger_use import measure_network
 from glasslog_trials.bench.compare.network import ENTRY_BYTES, measure_loads
 from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
@@ -25,7 +23,7 @@ from glasslog_trials.bench.resource_usage import SAMPLE_SECONDS, anonymous_rss, 
 from glasslog_trials.bench.sustained_load import measure_sustained
 from glasslog_trials.testnet_runner import THIS, Installation
 
-RELEASE = "0.6.0"
+RELEASE = "the release"
 
 
 async def sustain(setting, fleet):
@@ -90,20 +88,14 @@ def compare(measure, setting, installations):
 def main():
     parts = {"uniform": measure_uniform_loads, "varied": measure_varied_load}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", type=Path, help="the glasslog program of 0.6.0")
+    parser.add_argument("release", type=Path, help="the glasslog program of the release")
     parser.add_argument("--only", choices=parts)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", type=float, default=1, help="a factor for the number of varied attestations")
     parser.add_argument("--seconds", type=float, default=8, help="the duration of each uniform load")
     given = parser.parse_args()
-    if (why := why_no_native_extension()) is not None:
-        sys.exit(f"The native extension is needed, but {why}.")
     release = Installation((str(given.release.absolute()),))
-    installations = {
-        "with the extension": THIS,
-        "without the extension": Installation(THIS.command, os.environ | {SWITCH: "off"}),
-        RELEASE: release,
-    }
+    installations = {"this checkout": THIS, RELEASE: release}
     adopt_orphans()
     with tempfile.TemporaryDirectory() as name:
         setting = BenchSettings(THIS, release, Path(name), Path(name), given.scale, given.rounds, given.seconds)

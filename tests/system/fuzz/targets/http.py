@@ -32,6 +32,7 @@ from glasslog_node.submission.request_body_parser import (
     read_cose_batch,
     read_json_batch,
     read_ndjson_batch,
+    split_items,
 )
 from glasslog_node.submission.service import Acknowledgement, SubmissionService
 from glasslog_store.published_log_reader import PublishedLog
@@ -71,7 +72,7 @@ def run_cbor_body(data: bytes) -> None:
     for piece in batch.statements:
         decode_statement(piece)
     with accepted():
-        assert list(batch.exactly()) == list(batch.statements), "the guess is wrong, and nobody noticed"
+        assert list(split_items(data)) == list(batch.statements), "the guess is wrong, and nobody noticed"
 
 
 def run_cose_body(data: bytes) -> None:

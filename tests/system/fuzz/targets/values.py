@@ -28,12 +28,13 @@ from glasslog.ledger.entry import (
     decode_leaf,
     encode_leaf,
     leaf_kind,
+    number_entry,
     read_prefix,
 )
-from glasslog.ledger.entry_scan import scan_entry
 from glasslog.predicates.misbehaviour import read_evidence
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from support.complete_blocks import verify_block
+from support.statement_oracle import read_plainly
 from system.fuzz import specimens
 from system.fuzz.mutators import make_frame_mutator, mutate_bytes, mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted, fields, texts
@@ -103,22 +104,18 @@ def _passes_check(entry: bytes, seq: int, rules: Rules) -> bool:
 
 
 def run_shapes(data: bytes) -> None:
-    """The check and the scan accept the same entries, under every version of the rules."""
+    """The validator and the oracle accept the same attestation entries, under every version of the rules."""
     first, entries = fields(data, int, list)
     assert isinstance(first, int)
     if not 0 <= first < 1 << 62:
         return
     for seq, entry in enumerate(texts(entries), first):
+        prefix = number_entry("lab", seq, b"")
         for rules in KNOWN:
-            assert _passes_scan(entry, seq, rules) == _passes_check(entry, seq, rules), f"they differ on entry {seq}"
-
-
-def _passes_scan(entry: bytes, seq: int, rules: Rules) -> bool:
-    try:
-        list(scan_entry(entry, "lab", seq, rules))
-    except ProtocolError:
-        return False
-    return True
+            is_accepted = _passes_check(entry, seq, rules)
+            if entry.startswith(prefix):
+                is_valid = read_plainly(entry.removeprefix(prefix), rules) is not None
+                assert is_accepted == is_valid, f"they differ on entry {seq}"
 
 
 def run_signed_statement(data: bytes) -> None:

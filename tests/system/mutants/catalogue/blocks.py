@@ -15,11 +15,15 @@ MUTANTS = (
         "says that it holds a block before that is durable",
         "A9",
         (
-            Edit("consensus/block_exchange.py", "        r.persist(HeldBlock(ref, body.header, body.entries))\n", ""),
+            Edit(
+                "consensus/block_exchange.py",
+                "        r.persist(HeldBlock(ref, body.header, body.entries, lookup_keys))\n",
+                "",
+            ),
             Edit(
                 "consensus/block_exchange.py",
                 "        self.has_new_blocks = True\n",
-                "        self.announce()\n        r.persist(HeldBlock(ref, body.header, body.entries))\n",
+                "        self.announce()\n        r.persist(HeldBlock(ref, body.header, body.entries, lookup_keys))\n",
             ),
         ),
         ("A9 ",),
@@ -27,7 +31,13 @@ MUTANTS = (
     Mutant(
         "holds blocks in memory only",
         "A8",
-        (Edit("consensus/block_exchange.py", "        r.persist(HeldBlock(ref, body.header, body.entries))\n", ""),),
+        (
+            Edit(
+                "consensus/block_exchange.py",
+                "        r.persist(HeldBlock(ref, body.header, body.entries, lookup_keys))\n",
+                "",
+            ),
+        ),
         ("A8 ", "A9 "),
     ),
     Mutant(

@@ -71,13 +71,13 @@ MUTANTS = (
             Edit(
                 REPLICA,
                 "import authenticate_body",
-                "import authenticate_body\nfrom glasslog.ledger.entry_screening import check_entries",
+                "import authenticate_body\nfrom glasslog.ledger.entry import check_entry",
             ),
             Edit(
                 REPLICA,
                 "block = authenticate_body(header, stored.header, stored.entries)[0]",
                 "block, leaves = authenticate_body(header, stored.header, stored.entries)\n"
-                "            check_entries(leaves, header.author, header.first, self.membership.term.rules)",
+                "            check_entry(leaves[0], header.author, header.first, self.membership.term.rules)",
             ),
         ),
         ("failed",),

@@ -1,4 +1,4 @@
-"""Validators without the native extension and with it agree on the log and on the attested search index.
+"""Validators agree on the log and on the attested search index.
 
 A validator attests its index at most once a minute, so the test mostly waits.
 """
@@ -6,7 +6,6 @@ A validator attests its index at most once a minute, so the test mostly waits.
 import sys
 from contextlib import suppress
 from itertools import islice
-from pathlib import Path
 
 import trio
 
@@ -14,7 +13,6 @@ from explorer.indexed_logs import bundles_of
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, read_attested_tail
 from glasslog.search_index.shards import SMALL
-from glasslog_host.native_extension import SWITCH
 from glasslog_store import Store
 from glasslog_store.site.search_index import check_index
 from glasslog_trials.bench.load_client import connect_as_member
@@ -22,10 +20,7 @@ from glasslog_trials.bench.varied_attestations import VariedAttestations
 from glasslog_trials.testnet import new_testnet
 from support.command_line import COMMAND
 from support.consortium import Consortium, succeed
-from support.native_switch import has_loaded_kernel, needs_kernel, needs_proc
 from support.waiting import PATIENCE, wait_until
-
-pytestmark = [needs_kernel, needs_proc]
 
 REQUESTS, REQUEST_ATTESTATIONS = 9, 512  # a small range, and a tail range of two entry bundles
 
@@ -58,35 +53,20 @@ def wait_for_attested_tail(made, size):
     return [tail.root for tail in tails]
 
 
-def find_indexer(pid):
-    """Return the process ID of a node's indexer. Any of the node's threads can be its parent."""
-    children = []
-    for path in Path(f"/proc/{pid}/task").glob("*/children"):
-        with suppress(FileNotFoundError, ProcessLookupError):  # an idle thread has ended
-            children += path.read_text().split()
-    (indexer,) = {child for child in children if b"explorer_indexer" in Path(f"/proc/{child}/cmdline").read_bytes()}
-    return int(indexer)
-
-
 def read_checkpoint(node):
     """Return the origin, size and root of a node's published checkpoint, without its signatures."""
     with Store.open(node.config.data, readonly=True) as store:
         return store.published().note.partition(b"\n\n")[0]
 
 
-def test_validators_with_and_without_the_extension_agree_on_the_log_and_the_attested_index(tmp_path):
+def test_validators_agree_on_the_log_and_the_attested_index(tmp_path):
     made = new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, explorer=True)
-    without_extension = made.validators[0]
-    commands = {without_extension.name: ["env", f"{SWITCH}=off", *COMMAND]}
     with Consortium(made.folder) as network:
         for node in made.nodes:
-            network.start(node.name, commands.get(node.name, COMMAND))
+            network.start(node.name, COMMAND)
         network.wait_for_epoch(2)
         tail_roots = wait_for_attested_tail(made, trio.run(submit_varied_load, made))
         assert len(set(tail_roots)) == 1
-        for name, process in network.processes.items():
-            loaded = [has_loaded_kernel(pid) for pid in (process.pid, find_indexer(process.pid))]
-            assert loaded == [name not in commands] * 2, name
         wait_until(lambda: len(set(map(read_checkpoint, made.nodes))) == 1)
         for node in made.nodes:
             network.stop(node.name)
@@ -94,7 +74,7 @@ def test_validators_with_and_without_the_extension_agree_on_the_log_and_the_atte
     succeed(
         "audit",
         "--log",
-        without_extension.config.data,
+        made.validators[0].config.data,
         "--policy",
         made.policy_path,
         "--against",
