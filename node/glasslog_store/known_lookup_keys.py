@@ -8,7 +8,7 @@ from threading import Lock
 from glasslog.ledger.block import Ref
 from glasslog.ledger.lookup_keys import LookupKeys
 
-SIZE_MAX = 1 << 17  # entries and subjects together: about 12 MiB, or several seconds of a sustained load
+SIZE_MAX = 1 << 17  # entries and subjects together: about 10 MiB, or several seconds of a sustained load
 
 
 class KnownLookupKeys:

@@ -16,6 +16,7 @@ from pathlib import Path
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
+from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, ResultCache
 from glasslog.claims.index.weights_attribution import list_claimants
 from glasslog.claims.lineage.contested_weights import choose_publisher
 from glasslog.claims.rules.check_dependencies import RecordedCheck, RecordingChecker
@@ -113,7 +114,7 @@ class Auditor:
 
         Call this at most once per auditor.
         """
-        self.collected = Claims(self.store, up_to, PackingReader)
+        self.collected = Claims(self.store, up_to, PackingReader, cache=ResultCache(CHEAP_RESULTS_MAX))
         return self.collected
 
     def audit(

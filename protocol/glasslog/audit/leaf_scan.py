@@ -16,6 +16,7 @@ from glasslog.crypto import merkle
 from glasslog.crypto.identity import verify_ed25519
 from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.tiles import Edge, split_complete_entries, split_entries
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError, MissingError, ProtocolError
 from glasslog.ledger import budget
 from glasslog.ledger.block import Header, Ref, decode_header_leaf
@@ -50,6 +51,7 @@ _STRUCTURAL_STARTS = frozenset(
 _EVIDENCE = EVIDENCE_TYPE.encode()
 EVIDENCE_MAX = 256  # evidence entries checked per author, since anybody may accuse and a report must be bounded
 _AUTHORED = (LeafKind.STATEMENT, LeafKind.SEALED, LeafKind.SIGNED)
+_KEPT_ITEMS_MAX = 1 << 17  # of a block's decoded statements: twice an ordinary block's, and far below a dense one's
 _UNKNOWN_MEMBERS = "the members after it are unknown"
 
 
@@ -329,8 +331,7 @@ class LeafScan:
         self.entries += len(entries)
         if merkle.root(hashes) != header.entries_root:
             self._blame_entries(hashes, header, first, index)
-        if self._audit_entries(entries, header, first):
-            block = AuditedBlock(first, header, entries)
+        if (block := self._audit_entries(entries, header, first)) is not None:
             for listener in self._listeners:
                 listener.take_block(block)
         self._audit_chain(header, index, Ref(header.author, header.seq, sha256(leaf).digest()))
@@ -372,13 +373,15 @@ class LeafScan:
             fact = f"the entries before this header, leaves {first} to {index - 1}, are not those that {what} signs"
             self._findings.at_leaf("AUDIT-05", index, fact)
 
-    def _audit_entries(self, entries: list[bytes], header: Header, first: int) -> bool:
-        """Report each invalid entry of a block, and return whether all are valid."""
+    def _audit_entries(self, entries: list[bytes], header: Header, first: int) -> AuditedBlock | None:
+        """Report each invalid entry of a block. Return the block if all are valid."""
         assert self.membership is not None
         rules, are_valid = self.membership.term.rules, True
+        statements: list[Statement | None] = []
+        items_left = _KEPT_ITEMS_MAX
         for place, entry in enumerate(entries):
             try:
-                check_entry(entry, header.author, header.first + place, rules)
+                statement, items = check_entry(entry, header.author, header.first + place, rules)
             except ProtocolError as error:
                 are_valid = False
                 newer = _names_newer_kind(entry)
@@ -386,7 +389,11 @@ class LeafScan:
                 self._findings.at_leaf(
                     "AUDIT-04", first + place, fact, FindingKind.MISSING if newer else FindingKind.BROKEN
                 )
-        return are_valid
+                continue
+            items_left -= items
+            if items_left >= 0:
+                statements.append(statement)
+        return AuditedBlock(first, header, entries, statements) if are_valid else None
 
     def _audit_chain(self, header: Header, index: int, ref: Ref) -> None:
         assert self.membership is not None

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from glasslog.encoding.statement import Statement
 from glasslog.ledger.block import Header, Ref
 from glasslog.ledger.entry import Genesis, HeightEnd
 from glasslog.ledger.membership import Membership
@@ -31,11 +32,15 @@ class ClosedHeight:
 
 @dataclass(frozen=True, slots=True)
 class AuditedBlock:
-    """A block that starts at leaf ``first_index``, with entries that are canonical and by its author."""
+    """A block that starts at leaf ``first_index``, with entries that are canonical and by its author.
+
+    ``statements`` are the values of its first entries, or of all, from validation. Listeners must not change them.
+    """
 
     first_index: int
     header: Header
     entries: Sequence[bytes]
+    statements: Sequence[Statement | None] = ()
 
 
 class Listener(Protocol):

@@ -21,7 +21,7 @@ from glasslog.ledger.lookup_keys import LookupKeys, derive_lookup_keys
 from glasslog.ledger.membership import Membership
 from glasslog.limits import HEIGHT_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 
-SLICE_WORK = 4_000  # about 1 ms
+SLICE_WORK = 16_000  # about 4 ms, beside which the rest of a tick costs little
 ALLOWANCE_WORK, ALLOWANCE_MS = 50_000, 200  # per author: about 12 ms in every 200
 QUEUED_BYTES_MAX = HEIGHT_BYTES_MAX  # per author
 INVALID_MAX = PENDING_BLOCKS_PER_AUTHOR_MAX  # remembered per author

@@ -293,11 +293,6 @@ def join_entries(entries: Iterable[bytes]) -> bytes:
 
 def split_entries(bundle: bytes) -> list[bytes]:
     """Return the entries of an entry bundle; raise ``DecodeError`` TILE-03 if it is truncated."""
-    # Fast path: in many bundles all entries have the same length, which two strided slices detect.
-    step = 2 + int.from_bytes(bundle[:2], "big")
-    count, rest = divmod(len(bundle), step)
-    if not rest and bundle[::step] == bundle[:1] * count and bundle[1::step] == bundle[1:2] * count:
-        return [bundle[at : at + step - 2] for at in range(2, len(bundle) + 1, step)]
     entries: list[bytes] = []
     append = entries.append
     at, end = 0, len(bundle)

@@ -173,7 +173,8 @@ def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
 
     ``role`` is the kind of secret that the text's field name suggests.
     """
-    found, lowered = list[Credential](), text.lower()
+    found: list[Credential] = []
+    lowered = text.lower()
 
     def remove(pattern: re.Pattern[str], classify: Callable[[re.Match[str]], Credential | None], text: str) -> str:
         def replace(match: re.Match[str]) -> str:

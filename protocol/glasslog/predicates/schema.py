@@ -145,7 +145,7 @@ class DigestSetKind:
             raise DecodeError("PRED-03", f"{path} is not a set of digests")
         if not value:
             raise DecodeError("PRED-04", f"{path} has no digest")
-        digests = dict[str, bytes | str]()
+        digests: dict[str, bytes | str] = {}  # calling ``dict[...]`` would take longer than the rest
         for name, digest in value.items():
             if not isinstance(name, str) or not name or not isinstance(digest, _DIGEST_TYPES) or not digest:
                 raise DecodeError("PRED-03", f"{path}.{name!s} is not a digest")

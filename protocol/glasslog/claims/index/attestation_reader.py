@@ -80,17 +80,14 @@ class ClaimsReader(Listener):
         """Collect the attestations of the next block."""
         if self._up_to is not None and block.first_index >= self._up_to:
             return
-        kinds = {leaf[1] for leaf in block.entries}
-        if kinds == {LeafKind.STATEMENT} and _OURS not in b"".join(block.entries):
-            self.batch.others += len(block.entries)  # fast path: no glasslog predicate in the whole block
-            return
         author, number = block.header.author, block.header.first
         for place, leaf in enumerate(block.entries):
             index = block.first_index + place
             if self._up_to is not None and index >= self._up_to:
                 return
             if leaf[:2] == STATEMENT_START and _OURS in leaf:
-                self._take(index, author, number + place, leaf, read_entry(leaf)[2])
+                kept = block.statements[place] if place < len(block.statements) else None
+                self._take(index, author, number + place, leaf, kept or read_entry(leaf)[2])
             elif leaf[:2] == SEALED_START:
                 self.batch.sealed.append(SealedCommitment(index, author, leaf[-_COMMITMENT_BYTES:]))
             else:

@@ -9,6 +9,7 @@ from typing import NamedTuple, cast
 from glasslog.claims.index.claim_store import WHOLE_LOG, StoreQuery
 
 COSTLY_READS = 16  # a cheaper result is computed again, or kept only briefly
+CHEAP_RESULTS_MAX = 64  # in an audit, whose rules ask the same about neighbours, such as the segments of a run
 _RECENT_MAX = 64  # of each kind, so that many results of one kind do not displace those of another
 _REPEATS_MAX = 4  # then a result is kept for good, because interleaved floods would defeat a cache of any fixed size
 _COUNTED_MAX = 1 << 18

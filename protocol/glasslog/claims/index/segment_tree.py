@@ -5,6 +5,7 @@ An author can log any number of segments in any order, so no query here walks th
 
 from __future__ import annotations
 
+import operator
 import re
 from bisect import bisect_left
 from collections import defaultdict
@@ -66,7 +67,7 @@ class Totals(NamedTuple):
 
     def add(self, other: Totals, sign: int = 1) -> Totals:
         """Return the sum of both, or with a ``sign`` of -1 their difference."""
-        return Totals(*(one + sign * another for one, another in zip(self, other, strict=True)))
+        return Totals._make(map(operator.add if sign > 0 else operator.sub, self, other, strict=True))
 
 
 class LateGap(NamedTuple):
@@ -85,12 +86,12 @@ class SegmentTree:
     """
 
     def __init__(self, segments: Sequence[Segment]) -> None:
-        self.segments = list[Segment]()
-        self._by_head = dict[bytes | None, Segment]()
-        self._by_number = defaultdict[int, list[Segment]](list)
-        self._parents = dict[Segment, Segment | None]()
-        self._children = defaultdict[Segment | None, list[Segment]](list)
-        self._restated = dict[Segment, Segment]()  # each of two different segments with one head, and the other
+        self.segments: list[Segment] = []
+        self._by_head: dict[bytes | None, Segment] = {}
+        self._by_number: dict[int, list[Segment]] = defaultdict(list)
+        self._parents: dict[Segment, Segment | None] = {}
+        self._children: dict[Segment | None, list[Segment]] = defaultdict(list)
+        self._restated: dict[Segment, Segment] = {}  # each of two different segments with one head, and the other
         self._totals: dict[Segment | None, Totals] = {None: Totals()}  # from the run's start
         lower = current = None
         for segment in segments:

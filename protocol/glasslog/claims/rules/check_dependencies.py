@@ -21,7 +21,7 @@ from glasslog.claims.index.claim_store import (
     StoredClaim,
     StoreQuery,
 )
-from glasslog.claims.index.result_cache import ResultCache
+from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, ResultCache
 from glasslog.claims.index.typed_attestation import Attribution, Claim
 from glasslog.claims.rules.rule_engine import Case
 from glasslog.claims.rules.single_pass import Checked, SinglePass
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from glasslog.audit.report import Report
 
 _ID, _SUBJECT, _MENTION = "id", "subject", "mention"
-_CHEAP_RESULTS_MAX = 64  # the rules ask the same about an attestation and its neighbours, such as a run's segments
 
 
 class RecordedCheck(NamedTuple):
@@ -96,7 +95,7 @@ class RecordingChecker:
         examiners: frozenset[str],
         retraction_queries: set[StoreQuery] | None = None,
     ) -> None:
-        self._cache = ResultCache(_CHEAP_RESULTS_MAX)
+        self._cache = ResultCache(CHEAP_RESULTS_MAX)
         recording = cast("ClaimStore", RecordingStore(store, self._cache, retraction_queries))
         self._claims = Claims(recording, cache=self._cache)
         self._claims.epoch_history = epochs

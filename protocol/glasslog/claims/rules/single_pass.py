@@ -6,7 +6,7 @@ another machine compute it.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
@@ -42,10 +42,11 @@ class _Summary:
     """The instances of a rule, reduced to those that a result could list and to the numbers of the others."""
 
     def __init__(self, instances: Iterable[RuleInstance] = ()) -> None:
-        self._listed = list[RuleInstance]()
-        self._unlisted = Counter[Outcome]()
-        self._problems = Counter[Outcome]()
-        self._notes = set[str]()
+        self._listed: list[RuleInstance] = []
+        # Every check of every attestation makes a summary, and a ``Counter`` is slow to create.
+        self._unlisted: dict[Outcome, int] = defaultdict(int)
+        self._problems: dict[Outcome, int] = defaultdict(int)
+        self._notes: set[str] = set()
         for instance in instances:
             self.add(instance)
 
@@ -95,7 +96,8 @@ class SinglePass:
 
     def check(self, claim: Claim[Predicate]) -> Checked:
         """Apply the rules to a member's attestation, which may have been withdrawn as an error."""
-        claims, instances = self._case.claims, list[tuple[int, RuleInstance]]()
+        claims = self._case.claims
+        instances: list[tuple[int, RuleInstance]] = []
         counts = claims.counts(claim)
         for part in self._list_parts(type(claim.predicate)):
             if (counts or part.check.includes_retracted) and (found := self._apply(part, claim)):
