@@ -16,7 +16,7 @@ from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
 from glasslog.encoding.codec import read_item
 from glasslog.encoding.statement import decode_statement, encode_statement, from_json
 from glasslog.errors import DecodeError, OlderRulesError, ProtocolError
-from glasslog.limits import LEAF_BYTES_MAX
+from glasslog.limits import STATEMENT_BYTES_MAX
 from glasslog.rule_versions import NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM, decode_item
 from glasslog_host.errors import RequestError
@@ -221,8 +221,11 @@ def split_items(body: bytes, count_max: int = BATCH_STATEMENTS_MAX) -> list[byte
 def _item_end(body: bytes, at: int, position: int) -> int:
     """Return the end offset of the CBOR item that starts at ``at``, and has this position in its batch."""
     try:
-        return read_item(body, at, items_max=LEAF_BYTES_MAX)[1]  # a valid item has fewer, because each takes a byte
+        return read_item(body, at, items_max=STATEMENT_BYTES_MAX)[1]  # each item takes a byte, and much more memory
     except DecodeError as error:
+        if error.code == "CBOR-16" and len(body) - at > STATEMENT_BYTES_MAX:
+            cause = DecodeError("CBOR-01", f"it has more items than fit into {STATEMENT_BYTES_MAX} bytes")
+            raise StatementRefusedError(position, cause) from error
         raise StatementRefusedError(position, error, status=400) from error
 
 

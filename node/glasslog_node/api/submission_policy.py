@@ -48,6 +48,11 @@ def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: I
                 issuers.check(item)
 
 
+def mentions_member_only(batch: Batch) -> bool:
+    """Return whether a member-only type occurs anywhere in a batch, so that authorisation has to decode it."""
+    return MEMBER_ONLY.search(b"".join(batch.statements)) is not None
+
+
 def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
     """Yield the position and name of each member-only attestation, unless an invalid one precedes it.
 
@@ -55,7 +60,7 @@ def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
     other parsers reject CBOR tags.
     """
     is_signed = batch.statements[0].startswith(SIGNED_START)
-    if not is_signed and not MEMBER_ONLY.search(b"".join(batch.statements)):
+    if not is_signed and not mentions_member_only(batch):
         return
     encoded = batch.items.decode_all()
     for position, item in enumerate(encoded[: batch.items.valid_count]):

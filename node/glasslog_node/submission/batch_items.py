@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import cast
 
 import cbor2
+import trio
 
 from glasslog.encoding.statement import Statement, read_statement
 from glasslog.errors import DecodeError
@@ -32,6 +33,7 @@ class BatchItems:
         self.encoded = encoded
         self.refusal: tuple[int, DecodeError] | None = None
         self._split = split
+        self._must_split = False
         self._statements: list[Statement | None] = []  # None also for one that did not fit into memory
         self._items = 0
 
@@ -46,6 +48,9 @@ class BatchItems:
         Raises:
             RequestError: as ``split``.
         """
+        if self._split is not None and self._must_split:
+            self.encoded = self._split()
+            self._split, self._must_split = None, False
         size = 0
         while self.refusal is None and (position := len(self._statements)) < len(self.encoded):
             if size >= SLICE_BYTES:
@@ -55,11 +60,10 @@ class BatchItems:
             try:
                 self._statements.append(self._decode(item))
             except DecodeError as error:
-                if self._split is None:
-                    self.refusal = position, error
-                else:
-                    self.encoded = self._split()
-                    self._split = None
+                if self._split is not None:
+                    self._must_split = True
+                    return True
+                self.refusal = position, error
         return False
 
     def _decode(self, item: bytes) -> Statement | None:
@@ -78,6 +82,14 @@ class BatchItems:
         while self.decode_slice():
             pass
         return self.encoded
+
+    async def decode_all_in_slices(self) -> None:
+        """Do ``decode_all`` without holding up the event loop."""
+        while self.decode_slice():
+            if self._must_split:  # that parses the whole body at once
+                await trio.to_thread.run_sync(self.decode_slice, abandon_on_cancel=True)
+            else:
+                await trio.lowlevel.checkpoint()
 
     def statement(self, position: int) -> Statement | None:
         """Return the statement at a position below ``valid_count``; None for a Signed Statement or a sealed item."""
