@@ -6,15 +6,8 @@ This is the only module of the core that imports ``glasslog_kernel``.
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from glasslog.ledger.entry_screening import Screen
-    from glasslog.rule_versions import Rules
-    from glasslog_kernel.log_entries import LookupKeys
 
 INTERFACE = 6  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
@@ -68,27 +61,6 @@ def _advise_installing(why: str) -> str:
     where = "" if source else " in this glasslog's sources"
     install = format_install_command("--force-reinstall", source or "./protocol/kernel")
     return f"install Rust, then{where}: {install}"
-
-
-def find_entry_screen() -> Screen | None:
-    """Return the native extension's validator of entries; None if the extension is not used."""
-    if not has_native_extension():
-        return None
-    from glasslog_kernel.log_entries import screen_entries
-
-    def screen(entries: Sequence[bytes], author: str, first: int, rules: Rules) -> tuple[list[int], int]:
-        return screen_entries(entries, author, first, any_statement=rules.any_statement)
-
-    return screen
-
-
-def derive_lookup_keys(bundle: bytes, first: int, partition_leaves: int, group_bytes: int) -> list[LookupKeys] | None:
-    """Return a block's keys for the node's LMDB index, in groups of leaves; None if Python must derive them."""
-    if not has_native_extension():
-        return None
-    from glasslog_kernel.log_entries import list_lookup_keys
-
-    return list_lookup_keys(bundle, first, partition_leaves, group_bytes)
 
 
 def _is_off() -> bool:
