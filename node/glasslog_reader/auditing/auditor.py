@@ -16,6 +16,7 @@ from pathlib import Path
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
+from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, ResultCache
 from glasslog.claims.index.weights_attribution import list_claimants
 from glasslog.claims.lineage.contested_weights import choose_publisher
 from glasslog.claims.rules.check_dependencies import RecordedCheck, RecordingChecker
@@ -24,7 +25,6 @@ from glasslog.errors import ProtocolError
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import NAME, read_version
-from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, open_cluster
@@ -114,7 +114,7 @@ class Auditor:
 
         Call this at most once per auditor.
         """
-        self.collected = Claims(self.store, up_to, PackingReader)
+        self.collected = Claims(self.store, up_to, PackingReader, cache=ResultCache(CHEAP_RESULTS_MAX))
         return self.collected
 
     def audit(
@@ -148,11 +148,10 @@ class Auditor:
                     workers,
                     progress,
                 )
-            screen = find_entry_screen()
-            report = audit(source, policy, listener=listener, progress=progress, ahead=ahead, screen=screen)
+            report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
             search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()
             if self.collected is not None and search is not None:
-                again = audit(source, listener=search, progress=progress, ahead=workers, screen=screen)
+                again = audit(source, listener=search, progress=progress, ahead=workers)
                 if (again.root, again.findings.count) == (report.root, 0):
                     self.collected.add_foreign(search)
         if state is not None and state.resumed is not None:
