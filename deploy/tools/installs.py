@@ -104,7 +104,7 @@ def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
     arguments = {
         "wheel": [f"./{next(dist.glob('glasslog-*.whl')).name}{extras}"],
         "git": [f"glasslog{extras} @ git+file://localhost{quote(str(release.ROOT))}"],
-        "lock": ["--no-deps", "-r", next(dist.glob("*.lock")).name, "-r", next(dist.glob("*-native.txt")).name],
+        "lock": ["--no-deps", "-r", next(dist.glob("*.lock")).name],
     }
     run(f"{INSTALLERS[installer]} {shlex.join(arguments[source])}", where=dist)
     if advice:
@@ -129,7 +129,7 @@ def main(names: list[str]) -> int:
     failed = list[str]()
     with tempfile.TemporaryDirectory(prefix="glasslog-") as scratch:
         dist, tools = Path(scratch, "dist"), make_tools(Path(scratch))
-        release.main(dist, with_kernel=False)
+        release.main(dist)
         for case in cases:
             print_line(f"{case}:")
             begun = monotonic()

@@ -1,16 +1,13 @@
 """Make a release of the commit that is checked out: ``deploy/run release [FOLDER]``, by default ``dist/``.
 
 A release is the wheel, two hash-locked requirement lists that install it (with all extras, and for a node alone), the
-explorer's page without a network, and ``SHA256SUMS`` over these. One commit gives the same bytes on any machine. The
-native extension's wheel depends on the machine and compiler, so its digest is in a separate file, and a third list
-installs it. The other lists do not include that one, because ``SHA256SUMS`` does not vouch for it.
+explorer's page without a network, and ``SHA256SUMS`` over these. One commit gives the same bytes on any machine.
 """
 
 from __future__ import annotations
 
 import io
 import os
-import platform
 import re
 import shutil
 import subprocess
@@ -31,14 +28,10 @@ _HEAD = """# glasslog with {extras}, for Linux, Python 3.15.
 --no-binary varint
 ./{wheel} --hash=sha256:{digest}
 """
-_NATIVE_HEAD = """# glasslog's native extension. SHA256SUMS omits this list, because the wheel depends on the compiler.
-# In its folder: pip install --no-deps -r {name}
---require-hashes
-"""
 _PIN = re.compile(r"^\S+==.*\n(?:    --hash.*\n)+", re.MULTILINE)
 
 
-def main(folder: Path, *, with_kernel: bool = True) -> None:
+def main(folder: Path) -> None:
     """Write a release into a folder; the program ends with git's or the builder's own words where one cannot."""
     with tempfile.TemporaryDirectory() as scratch:
         with tarfile.open(fileobj=io.BytesIO(_ask_git("archive", "HEAD"))) as archive:
@@ -47,37 +40,9 @@ def main(folder: Path, *, with_kernel: bool = True) -> None:
         wheel = build_wheel(Path(scratch), folder, time)
         lists = Path(scratch) / "deploy/locks"
         locks = write_list(wheel, lists), write_node_list(wheel, lists)
-        kernel = write_kernel(Path(scratch), folder, time) if with_kernel else None
-    write_native_list(wheel, kernel)
     sums = "".join(map(_write_sum, (wheel, *locks, write_page(wheel))))
     (folder / "SHA256SUMS").write_text(sums)
-    native = "this release lacks the native extension\n" if kernel is None else _write_sum(kernel)
-    sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}{native}")
-
-
-def write_kernel(source: Path, folder: Path, time: int) -> Path | None:
-    """Write the native extension's wheel and its digest into a folder; None if it cannot be compiled here."""
-    try:
-        wheel = build_wheel(source / "protocol" / "kernel", folder, time)
-    except SystemExit as stop:
-        sys.stderr.write(str(stop))
-        return None
-    wheel.with_name(f"{wheel.name}.sha256").write_text(_write_sum(wheel))
-    return wheel
-
-
-def write_native_list(wheel: Path, kernel: Path | None) -> Path:
-    """Write beside glasslog's wheel the list that installs the native extension, which was compiled on this machine.
-
-    The list installs nothing on another platform, or if there is no extension, so one command works everywhere.
-    """
-    path = wheel.with_name(f"{_name_release(wheel)}-native.txt")
-    line = "# This release was built without the extension."
-    if kernel is not None:
-        marker = f'sys_platform == "{sys.platform}" and platform_machine == "{platform.machine()}"'
-        line = f"./{kernel.name} ; {marker} --hash=sha256:{sha256(kernel.read_bytes()).hexdigest()}"
-    path.write_text(f"{_NATIVE_HEAD.format(name=path.name)}{line}\n")
-    return path
+    sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}")
 
 
 def _write_sum(path: Path) -> str:

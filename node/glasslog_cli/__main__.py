@@ -79,9 +79,7 @@ def _print_version(*, as_json: bool) -> None:
     from glasslog_host.install_command_hints import NAME, read_version
 
     if as_json:
-        from glasslog_host.native_extension import describe_native_extension
-
-        print_json({"name": NAME, "version": read_version(), "kernel": describe_native_extension()})
+        print_json({"name": NAME, "version": read_version()})
     else:
         print_line(f"{NAME} {read_version()}")
 

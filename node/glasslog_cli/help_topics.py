@@ -43,7 +43,6 @@ VARIABLES = {
     "GLASSLOG_RUN_HYPERPARAMETERS": "Default for --hyperparameter of `record`.",
     "GLASSLOG_COINS_KEY": "The watermark key files of a vLLM server.",
     "GLASSLOG_COINS_TRUST_REQUESTS": "1 lets a request to a vLLM server choose or disable the watermark.",
-    "GLASSLOG_KERNEL": "off disables the native extension.",
     "GLASSLOG_COMMAND": "The program name to print in next steps, instead of glasslog.",
     "GLASSLOG_INSTALL_HINT": "The next step to print instead of `pip install`; {} stands for the missing packages.",
     "GLASSLOG_DEBUG": "1 prints a traceback with every error.",

@@ -13,7 +13,6 @@ import json
 import os
 import re
 import sys
-import sysconfig
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -97,32 +96,6 @@ def advise_packages(*packages: str) -> str:
     installed = _find_installed()
     source = None if installed is None or _is_editable(installed) else _read_source(installed)
     return (source and _reinstall_uv_tool(source, (), packages)) or format_install_command(*packages)
-
-
-def locate_in_repository(folder: str) -> str | None:
-    """Return the requirement for a package in a folder of the sources that glasslog came from, if known."""
-    installed = _find_installed()
-    source = None if installed is None else _read_source(installed)
-    if source is None or "#" in source:
-        return None
-    if source.startswith("git+"):
-        return f"{source}#subdirectory={folder}"
-    return str(path) if source.startswith("file:") and (path := _to_path(source) / folder).is_dir() else None
-
-
-def locate_in_release(package: str) -> Path | None:
-    """Return a package's wheel for this platform and glasslog's version, if it is beside glasslog's own wheel."""
-    installed = _find_installed()
-    source = None if installed is None else _read_source(installed)
-    if source is None or not (source.startswith("file:") and source.endswith(".whl")):
-        return None
-    platform = re.sub(r"[-.]", "_", sysconfig.get_platform())
-    return max(_to_path(source).parent.glob(f"{package}-{read_version()}-*-{platform}.whl"), default=None)
-
-
-def is_unchangeable() -> bool:
-    """Return whether packages cannot be added to this installation, as in a container image."""
-    return bool(os.environ.get("GLASSLOG_INSTALL_HINT"))
 
 
 def format_install_command(*arguments: str) -> str:

@@ -24,7 +24,6 @@ UNUSED_PACKAGES = (
     "glasslog.report",
     "glasslog_artifacts.datasets",
     "glasslog_explorer",
-    "glasslog_kernel",
     "glasslog_lab.derivation",
     "glasslog_lab.recorder",
     "glasslog_lab.sealing",

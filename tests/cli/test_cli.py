@@ -21,7 +21,6 @@ from glasslog_cli.__main__ import run
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD
 from glasslog_host.errors import StoreError
-from glasslog_host.native_extension import describe_native_extension
 from glasslog_node.operations.status import Cause
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
@@ -66,7 +65,7 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
     ]
     number = version("glasslog")
     assert said[0].stdout == f"glasslog {number}\n"
-    assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number, "kernel": describe_native_extension()}
+    assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number}
 
 
 @pytest.mark.extended

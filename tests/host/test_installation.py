@@ -8,14 +8,11 @@ from __future__ import annotations
 import json
 import shlex
 import sys
-import sysconfig
-import tomllib
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from glasslog_host import native_extension
 from glasslog_host.install_command_hints import advise_extra, advise_import, advise_packages
 from support.paths import ROOT
 
@@ -54,49 +51,6 @@ def test_git_install_is_extended_at_its_commit(prefix: Path, installer: str, com
     install(prefix, installer, GIT)
     assert shlex.split(advise_extra("s3")) == [*command, f"glasslog[s3] @ {FROM_GIT}"]
     assert shlex.split(advise_packages("torch")) == [*command, "torch"]
-
-
-def test_native_extension_is_built_from_the_installed_commit(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    install(prefix, "pip", GIT)
-    monkeypatch.delenv(native_extension.SWITCH, raising=False)
-    monkeypatch.setattr(native_extension, "_SOURCES", prefix)
-    monkeypatch.setattr(native_extension, "_try_loading", lambda: "it is not installed")
-    command = native_extension.describe_native_extension().partition("then: ")[2]
-    assert shlex.split(command) == [*PIP, "--force-reinstall", f"{FROM_GIT}#subdirectory=protocol/kernel"]
-
-
-def describe_missing_extension(monkeypatch: pytest.MonkeyPatch, why: str = "it is not installed") -> str:
-    monkeypatch.delenv(native_extension.SWITCH, raising=False)
-    monkeypatch.setattr(native_extension, "_try_loading", lambda: why)
-    return native_extension.describe_native_extension()
-
-
-def test_native_extension_of_a_release_needs_no_compiler(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (wheel := prefix / "glasslog-0.3.0-py3-none-any.whl").touch()
-    install(prefix, "pip", {"url": wheel.as_uri(), "archive_info": {}})
-    monkeypatch.setattr(sysconfig, "get_platform", lambda: "linux-aarch64")
-    (prefix / "glasslog_kernel-0.3.0-py3-none-linux_x86_64.whl").touch()
-    (prefix / "glasslog_kernel-0.1.0-py3-none-linux_aarch64.whl").touch()  # of an earlier release
-    assert "install Rust" in describe_missing_extension(monkeypatch)
-    (extension := prefix / "glasslog_kernel-0.3.0-py3-none-linux_aarch64.whl").touch()
-    assert shlex.split(describe_missing_extension(monkeypatch).partition("run: ")[2]) == [*PIP, str(extension)]
-    assert "install Rust" in describe_missing_extension(monkeypatch, "it cannot be loaded: GLIBC_2.39 not found")
-    outdated = describe_missing_extension(monkeypatch, "it has interface 5, and this glasslog needs 6")
-    assert shlex.split(outdated.partition("run: ")[2]) == [*PIP, "--force-reinstall", str(extension)]
-
-
-def test_native_extension_has_the_version_of_glasslog() -> None:
-    """An upgrade would otherwise keep the old extension, because pip skips a wheel whose version is installed."""
-    own, extension = (
-        tomllib.loads((folder / "pyproject.toml").read_text())["project"] for folder in (ROOT, ROOT / "protocol/kernel")
-    )
-    assert extension["version"] == own["version"]
-
-
-def test_image_gets_the_native_extension_from_a_release(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The image's own advice adds Python packages, which would not help."""
-    monkeypatch.setenv("GLASSLOG_INSTALL_HINT", "rebuild PACKAGES={}")
-    assert describe_missing_extension(monkeypatch).endswith(": deploy/run release dist")
 
 
 def test_image_supplies_its_own_advice(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import platform
 import re
 import shutil
 import subprocess
@@ -19,7 +18,7 @@ import pytest
 from bundle_libp2p import TARGET
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
-from release import build_wheel, write_list, write_native_list, write_node_list, write_page
+from release import build_wheel, write_list, write_node_list, write_page
 
 from glasslog_node.network import libp2p_imports
 from support.paths import ROOT
@@ -114,52 +113,6 @@ def test_node_list_is_complete_and_has_nothing_for_labs_or_reports(tmp_path: Pat
     assert not names & {"pyarrow", "fonttools", "numpy", "dask", "huggingface-hub"}
 
 
-def write_release(folder: Path, *, has_extension: bool = True, tag: str = "any") -> Path:
-    """Write the files of a release that install its native extension, and return the extension's wheel."""
-    wheel, kernel = folder / "glasslog-1-py3-none-any.whl", folder / f"glasslog_kernel-1-py3-none-{tag}.whl"
-    with ZipFile(kernel, "w") as files:
-        files.writestr("glasslog_kernel/__init__.py", "")
-        files.writestr(
-            "glasslog_kernel-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: glasslog-kernel\nVersion: 1\n"
-        )
-        files.writestr("glasslog_kernel-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
-        files.writestr("glasslog_kernel-1.dist-info/RECORD", "")
-    write_native_list(wheel, kernel if has_extension else None)
-    (folder / "SHA256SUMS").write_text(f"00  {wheel.name}\n00  glasslog-1.lock\n00  glasslog-1-node.txt\n")
-    return kernel
-
-
-def install_extension_as_the_image_does(folder: Path) -> tuple[int, bool]:
-    """Run the instruction of the stage that both images share; return its status and whether it installed anything."""
-    stages = (DEPLOY / "Containerfile").read_text().split("\nFROM ")
-    (installer,) = (stage for stage in stages if stage.startswith("runtime AS installer\n"))
-    (arguments,) = re.findall(r"^RUN pip install (.*-native\.txt.*)$", installer, re.MULTILINE)
-    command = f'"$0" -m pip --disable-pip-version-check install --no-index --target site {arguments}'
-    done = subprocess.run(["sh", "-c", command, sys.executable], cwd=folder, check=False)
-    return done.returncode, (folder / "site/glasslog_kernel").is_dir()
-
-
-@pytest.mark.processes
-@pytest.mark.parametrize("has_extension", [True, False])
-def test_native_list_installs_the_extension_if_the_release_has_it(tmp_path: Path, has_extension: bool) -> None:
-    write_release(tmp_path, has_extension=has_extension)
-    assert install_extension_as_the_image_does(tmp_path) == (0, has_extension)
-
-
-@pytest.mark.processes
-def test_native_list_skips_another_platform(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(platform, "machine", lambda: "another")
-    write_release(tmp_path, tag="linux_another")
-    assert install_extension_as_the_image_does(tmp_path) == (0, False)
-
-
-@pytest.mark.processes
-def test_native_list_refuses_a_changed_wheel(tmp_path: Path) -> None:
-    with ZipFile(write_release(tmp_path), "a") as files:
-        files.writestr("glasslog_kernel/added.py", "")
-    assert install_extension_as_the_image_does(tmp_path) == (1, False)
-
-
 def test_release_list_is_complete_and_has_none_of_our_tools(tmp_path: Path) -> None:
     (wheel := tmp_path / "glasslog-1-py3-none-any.whl").touch()
     text = write_list(wheel, LOCKS).read_text()
@@ -237,7 +190,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     sources = {
         path.relative_to(tree) for top in ("protocol", "node") for path in (tree / top).rglob("*") if path.is_file()
     }
-    shipped = re.compile(r"(?!glasslog_explorer/|kernel/).*|glasslog_explorer/(\w+\.py|py\.typed|built/.+)")
+    shipped = re.compile(r"(?!glasslog_explorer/).*|glasslog_explorer/(\w+\.py|py\.typed|built/.+)")
     assert named == set(filter(shipped.fullmatch, (Path(*path.parts[1:]).as_posix() for path in sources)))
     assert write_page(wheel).read_bytes() == (ROOT / "node/glasslog_explorer/built/explorer.html").read_bytes()
 

@@ -34,11 +34,11 @@ def compare(*words: object, **environment: str) -> tuple[dict[str, Any], subproc
 
 
 def test_rows_are_measured_or_say_why_not(tmp_path: Path) -> None:
-    names = ("ledger-idle", "jsonl-texts", "files-tar", "files-tar-again")
-    rows, done = compare(*(f"--only={name}" for name in names), GLASSLOG_KERNEL="off", TMPDIR=str(tmp_path))
+    names = ("ledger-idle", "datatrove-texts", "files-tar", "files-tar-again")
+    rows, done = compare(*(f"--only={name}" for name in names), PATH=os.defpath, TMPDIR=str(tmp_path))
     assert (done.returncode, *rows) == (0, *names)
     assert "--against" in rows["ledger-idle"]["why"]
-    assert rows["jsonl-texts"]["why"] == "no native extension: GLASSLOG_KERNEL=off turns it off"
+    assert rows["datatrove-texts"]["why"].startswith("datatrove's programs are not on the PATH")
     assert {(rows[name]["verdict"], rows[name]["ratio"]) for name in names[:2]} == {("not measured", None)}
     ((ours, floor),) = rows["files-tar"]["pairs"]
     assert rows["files-tar"]["ratio"] == ours / floor
@@ -106,6 +106,15 @@ def test_model_signing_verifies_its_own_blake3_signature(oracle):
     rows, done = compare("--only=verify-model", PATH=f"{oracle.parent}{os.pathsep}{os.environ['PATH']}")
     assert done.returncode == 0, done.stderr
     assert rows["verify-model"]["ratio"] > 0
+
+
+@pytest.mark.extended
+@pytest.mark.processes
+def test_each_dataset_format_is_measured_beside_a_plain_pass() -> None:
+    names = ("jsonl-rows", "jsonl-answerable", "csv", "parquet")
+    rows, done = compare(*(f"--only={name}" for name in names))
+    assert done.returncode == 0, done.stderr
+    assert [name for name, row in rows.items() if row["ratio"] > 0] == list(names)
 
 
 def test_list_has_every_row(capsys: pytest.CaptureFixture[str]) -> None:

@@ -21,7 +21,7 @@ Json = dict[str, Any]
 RATES = 10, 100, 300, 1000
 HEADLINE_RATE = 100
 VALIDATORS = 4, 7, 13
-ROWS = "weights", "jsonl-texts", "jsonl-kernel"
+ROWS = "weights", "jsonl-texts", "jsonl-rows"
 WORKLOADS = "ledger-singles", "ledger-proof", "ledger-audit", "verify-small"
 WEIGHT_BYTES = 4 << 30  # of the row `weights`, at scale 1
 _LOAD_FIELDS = "validators", "size", "rate", "attestations_per_second", "p50_ms", "p99_ms", "p50_whole_ms"
@@ -119,7 +119,7 @@ def format_table(data: Json) -> str:
         "`verify --allowlist` of a 32 MiB model": f"{workloads['verify-small']:.1f} s",
         "Hashing a model": f"{speeds['weights']:.2g} GB/s",
         "Hashing a dataset of 2.6 kB texts": f"{speeds['jsonl-texts']:.2g} GB/s",
-        "Hashing a dataset of 170-byte records": f"{speeds['jsonl-kernel']:.2g} GB/s",
+        "Hashing a dataset of 170-byte records": f"{speeds['jsonl-rows']:.2g} GB/s",
         "Audit of 30,000 training attestations and their claims": f"{workloads['ledger-audit']:.0f} s of CPU time",
         "Audit of hashes and signatures, one process": f"{format_rate(audit['rates']['1'])} attestations/s",
         "Audit of hashes and signatures, all cores": f"{format_rate(audit['rates'][cores])} attestations/s, "

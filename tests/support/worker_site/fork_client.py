@@ -17,7 +17,7 @@ FORWARDED_SIGNALS = (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP)
 DECLINED = b"declined"
 
 # The interpreter and the preloaded libraries read these variables only when they start.
-_START_VARIABLES = ("PYTHON", "LD_", "LANG", "LC_", "TZ", "OPENBLAS_", "NO_COLOR", "FORCE_COLOR", "GLASSLOG_KERNEL")
+_START_VARIABLES = ("PYTHON", "LD_", "LANG", "LC_", "TZ", "OPENBLAS_", "NO_COLOR", "FORCE_COLOR")
 _STATUS_FIELDS = (b"Uid", b"Gid", b"Groups", b"CapEff", b"Seccomp", b"Cpus_allowed", b"SigBlk")
 
 

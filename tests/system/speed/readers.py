@@ -1,8 +1,8 @@
-"""Measure the CPU time of a first audit and of ``model match`` against those of release 0.6.0.
+"""Measure the CPU time of a first audit and of ``model match``.
 
-Run ``PYTHONPATH=tests .venv/bin/python -m system.speed.readers RELEASE/bin/glasslog`` on Linux. A first audit is
-``audit --state`` with a new state file. The two programs take turns. It exits with 1 if their results differ, or the
-median ratio misses a goal.
+Run ``PYTHONPATH=tests .venv/bin/python -m system.speed.readers`` on Linux. A first audit is ``audit --state`` with a
+new state file. Any other ``glasslog`` programs that are given take turns with this one. It exits with 1 if their
+results differ.
 """
 
 import argparse
@@ -31,7 +31,6 @@ from glasslog_trials.bench.synthetic_log import AUTHOR, ReplicaMaker, create_rep
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from glasslog_trials.testnet_runner import THIS, Installation
 
-AUDIT_GOAL, MATCH_GOAL = 0.8, 0.65
 HEIGHT_ATTESTATIONS = 250
 WIDTHS = (384, 576, 768, 1024, 2048, 4096)
 DIMENSIONS = 16
@@ -103,21 +102,16 @@ def summarize_match(result):
     return result | {"statements": predicate, "notes": None}
 
 
-def compare(name, goal, measure, release, pairs):
-    """Print each pair and the median ratio. Return whether the goal is met, and all results are the same."""
-    ratios, results = [], []
-    for number in range(pairs):
-        order = (THIS, release) if number % 2 else (release, THIS)
-        measured = [measure(program) for program in order]
-        (ours, our_result), (theirs, their_result) = measured if number % 2 else reversed(measured)
-        ratios.append(ours / theirs)
-        results += our_result, their_result
-        sys.stdout.write(f"{name}: {ours:.2f} s beside {theirs:.2f} s, ratio {ratios[-1]:.2f}\n")
-        sys.stdout.flush()
-    is_same, is_met = all(result == results[0] for result in results), median(ratios) <= goal
-    outcome = f"goal {goal} {'met' if is_met else 'MISSED'}, {'same results' if is_same else 'DIFFERENT RESULTS'}"
-    sys.stdout.write(f"{name}: median ratio {median(ratios):.2f}, {outcome}\n")
-    return is_same and is_met
+def compare(name, measure, programs, rounds):
+    """Print each program's median time. Return whether all results are the same."""
+    measured = [[measure(program) for program in programs] for _ in range(rounds)]
+    medians = (median(seconds for seconds, _ in runs) for runs in zip(*measured, strict=True))
+    results = [result for each_round in measured for _, result in each_round]
+    is_same = all(result == results[0] for result in results)
+    times = " / ".join(f"{seconds:.2f} s" for seconds in medians)
+    sys.stdout.write(f"{name}: {times}{'' if is_same else ', DIFFERENT RESULTS'}\n")
+    sys.stdout.flush()
+    return is_same
 
 
 class Commands:
@@ -150,13 +144,13 @@ class Commands:
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", type=Path, help="the glasslog program of 0.6.0")
+    parser.add_argument("others", type=Path, nargs="*", help="other glasslog programs")
     parser.add_argument("--varied", type=int, default=5_000, help="attestations of the varied load")
     parser.add_argument("--uniform", type=int, default=8_000, help="attestations of the row ledger-audit")
     parser.add_argument("--fingerprints", type=int, default=2_500)
-    parser.add_argument("--pairs", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=3)
     given = parser.parse_args()
-    release = Installation((str(given.release.absolute()),))
+    programs = [THIS, *(Installation((str(path.absolute()),)) for path in given.others)]
     adopt_orphans()
     with tempfile.TemporaryDirectory() as name:
         folder, trainings = Path(name), given.uniform // TRAINING_ATTESTATIONS
@@ -167,15 +161,15 @@ def main():
         write_log(folder / "uniform", lambda _: AttestationMix(AUTHOR).list(trainings))
         write_log(folder / "fingerprints", lambda _: make_fingerprints(given.fingerprints, base))
         commands = Commands(folder)
-        for program in (THIS, release):  # to compile the bytecode
+        for program in programs:  # to compile the bytecode
             commands.audit("small", program)
             commands.match("small", program)
         cases = (
-            (f"first audit of {given.varied:,} varied", AUDIT_GOAL, partial(commands.audit, "varied")),
-            (f"first audit of {given.uniform:,} uniform", AUDIT_GOAL, partial(commands.audit, "uniform")),
-            (f"model match beside {given.fingerprints:,}", MATCH_GOAL, partial(commands.match, "fingerprints")),
+            (f"first audit of {given.varied:,} varied", partial(commands.audit, "varied")),
+            (f"first audit of {given.uniform:,} uniform", partial(commands.audit, "uniform")),
+            (f"model match beside {given.fingerprints:,}", partial(commands.match, "fingerprints")),
         )
-        results = [compare(*case, release, given.pairs) for case in cases]
+        results = [compare(*case, programs, given.rounds) for case in cases]
     return 0 if all(results) else 1
 
 

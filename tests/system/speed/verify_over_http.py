@@ -1,6 +1,6 @@
-"""Measure the requests, bytes and processor time of `verify --log` over HTTP, beside another installation.
+"""Measure the requests, bytes and processor time of `verify --log` over HTTP, also of any other programs.
 
-PYTHONPATH=tests python -m system.speed.verify_over_http OTHER_INSTALLATION/bin/glasslog
+PYTHONPATH=tests python -m system.speed.verify_over_http [--other INSTALLATION/bin/glasslog]
 
 The log has 100,000 model attestations of a third lab. Spread among them are the models to verify: a release with its
 run, one with a run of 1,000 segments, a fine-tune beside twelve others of the same base, the last of 200 versions, a
@@ -134,11 +134,11 @@ def compare(title, programs, arguments, folder, repeats):
     """Print a row for the first and for the second `verify`. The programs take turns, so that both meet any load."""
     rounds = [[measure(program, arguments, folder) for program in programs] for _ in range(repeats)]
     for turn, name in enumerate(("first", "second")):
-        ours, theirs = (min((each[at][turn] for each in rounds), key=lambda cost: cost.seconds) for at in (0, 1))
+        costs = [min((run[turn] for run in runs), key=lambda cost: cost.seconds) for runs in zip(*rounds, strict=True)]
         cells = [
-            f"{ours.requests} / {theirs.requests} = {ours.requests / theirs.requests:.2f}",
-            f"{ours.bytes // 1000:,} / {theirs.bytes // 1000:,} = {ours.bytes / theirs.bytes:.2f}",
-            f"{ours.seconds:.2f} / {theirs.seconds:.2f} = {ours.seconds / theirs.seconds:.2f}",
+            " / ".join(str(cost.requests) for cost in costs),
+            " / ".join(f"{cost.bytes // 1000:,}" for cost in costs),
+            " / ".join(f"{cost.seconds:.2f}" for cost in costs),
         ]
         sys.stdout.write(f"| {title}, {name} | {' | '.join(cells)} |\n")
         sys.stdout.flush()
@@ -146,15 +146,15 @@ def compare(title, programs, arguments, folder, repeats):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("other", type=Path, help="the glasslog program to compare with")
+    parser.add_argument("--other", type=Path, action="append", default=[], help="another glasslog program")
     parser.add_argument("floods", nargs="*", default=FLOODS)
     parser.add_argument("--attestations", type=int, default=100_000)
     parser.add_argument("--heights", type=int, default=10, help="the full blocks of each flood")
     parser.add_argument("--repeats", type=int, default=3)
     parser.add_argument("--keep", type=Path, help="an empty folder in which to leave the models and logs")
     options = parser.parse_args()
-    programs = [Path(sys.executable).with_name("glasslog"), options.other.absolute()]
-    sys.stdout.write("| this / other | requests | kB | processor seconds |\n|---|---|---|---|\n")
+    programs = [Path(sys.executable).with_name("glasslog"), *(path.absolute() for path in options.other)]
+    sys.stdout.write("| this / others | requests | kB | processor seconds |\n|---|---|---|---|\n")
     with tempfile.TemporaryDirectory() as temporary, contextlib.chdir(options.keep or temporary):
         log, works, commands = make_log(options.attestations)
         folder = Path("log")

@@ -1,15 +1,12 @@
-"""Benchmark `attest dataset` against pyarrow and SHA-256, on two CPUs, and at ten times the size."""
+"""Benchmark `attest dataset` against a plain pass and datatrove, on two CPUs, and at ten times the size."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from functools import partial
-from pathlib import Path
 from statistics import median
 
-from glasslog_host.native_extension import why_no_native_extension
 from glasslog_host.processor_count import count_processors
-from glasslog_trials.bench.compare.dataset_timing import EXACT, attest, need, time_baseline, warm_up
+from glasslog_trials.bench.compare.dataset_timing import attest, find_datatrove, need, time_baseline, warm_up
 from glasslog_trials.bench.compare.result_types import (
     FLAT,
     BenchSettings,
@@ -23,44 +20,40 @@ from glasslog_trials.bench.compare.result_types import (
 from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, make_dataset
 
 RECORDS = 1_000_000
+_TEXTS, _ANSWERABLE_TEXTS = 100_000, 10_000
 
 
-def _beside_reader(form: str, *options: str, kernel: bool) -> Callable[[BenchSettings], list[Outcome]]:
-    def measure(setting: BenchSettings) -> list[Outcome]:
-        need("pyarrow", kernel=kernel)
-        path = make_dataset(setting.data, form, setting.scaled(RECORDS), SHORT)
-        return [_beside_baseline(setting, path, form, options, kernel=kernel)]
-
-    return measure
-
-
-def _measure_texts(setting: BenchSettings) -> list[Outcome]:
-    need(kernel=True)
-    path = make_dataset(setting.scratch, "jsonl", setting.scaled(RECORDS), LONG)
-    return [_beside_baseline(setting, path, "sha256", [EXACT], kernel=True)]
-
-
-def _beside_baseline(
-    setting: BenchSettings, path: Path, baseline: str, options: Sequence[str], *, kernel: bool
-) -> Pairs:
-    start = warm_up(setting, path.suffix[1:], *options, kernel=kernel)
-    ours = partial(attest, setting, path, *options, kernel=kernel)
+def _compare(
+    setting: BenchSettings,
+    *,
+    form: str = "jsonl",
+    count: int = RECORDS,
+    letters: range = SHORT,
+    baseline: str = "plain",
+    options: tuple[str, ...] = (),
+) -> list[Outcome]:
+    if form == "parquet":
+        need("pyarrow")
+    if baseline == "datatrove":
+        find_datatrove()  # before the dataset is written
+    path = make_dataset(setting.data, form, setting.scaled(count), letters)
+    start = warm_up(setting, form, *options)
+    ours = partial(attest, setting, path, *options)
     pairs = setting.in_turn(ours, partial(time_baseline, setting, baseline, path))
     wall = median(cost.wall for cost, _ in pairs)
     note = (
         f"{path.stat().st_size / wall / 1e6:,.0f} MB/s of wall time; glasslog's time includes {start.cpu:.2f} s "
         "of start-up"
     )
-    return Pairs([(cost.cpu, seconds) for cost, seconds in pairs], note)
+    return [Pairs([(cost.cpu, seconds) for cost, seconds in pairs], note)]
 
 
-def _measure_two(setting: BenchSettings, *, kernel: bool) -> list[Outcome]:
-    need(kernel=kernel)
+def _measure_two(setting: BenchSettings) -> list[Outcome]:
     if count_processors() < 2:
         raise MissingPrerequisiteError("this machine has only one processor")
     count = setting.scaled(RECORDS)
-    path, start = make_dataset(setting.data, "jsonl", count, SHORT), warm_up(setting, "jsonl", EXACT, kernel=kernel)
-    with_jobs = partial(attest, setting, path, EXACT, "--jobs", kernel=kernel)
+    path, start = make_dataset(setting.data, "jsonl", count, SHORT), warm_up(setting, "jsonl")
+    with_jobs = partial(attest, setting, path, "--jobs")
     pairs = setting.in_turn(partial(with_jobs, 2), partial(with_jobs, 1))
     busy, more = (
         median(double.cpu / double.wall for double, _ in pairs),
@@ -81,62 +74,32 @@ def _measure_growth(setting: BenchSettings) -> list[Outcome]:
     )
     warm_up(setting, "jsonl")
     pairs = setting.in_turn(partial(attest, setting, many, watch=True), partial(attest, setting, few, watch=True))
-    note = "with the normal root; " + (
-        "with the native extension" if why_no_native_extension() is None else "without the native extension"
-    )
     peaks = [
         (large.peak_bytes / 2**20, small.peak_bytes / 2**20)
         for large, small in pairs
         if large.peak_bytes and small.peak_bytes
     ]
     return [
-        Pairs([(large.cpu / (10 * count) * 1e6, small.cpu / count * 1e6) for large, small in pairs], note),
-        Pairs(peaks, note) if peaks else Unmeasured("this system does not report a process's memory"),
+        Pairs([(large.cpu / (10 * count) * 1e6, small.cpu / count * 1e6) for large, small in pairs]),
+        Pairs(peaks) if peaks else Unmeasured("this system does not report a process's memory"),
     ]
 
 
-_JSON, _SHORT = "pyarrow's JSON reader", "1 M short records"
+_PLAIN, _PEER = "a plain pass", "datatrove"
+_SHORT, _LONG = "1 M short records", "100,000 texts of 2.6 kB"
+_compare_texts = partial(_compare, count=_TEXTS, letters=LONG)
 TRIALS = (
+    Trial([Row("jsonl-rows", f"{_SHORT}, CPU time", _PLAIN, "s", at_most=2.4)], _compare),
+    Trial([Row("jsonl-texts", f"{_LONG}, CPU time", _PLAIN, "s", at_most=2.4)], _compare_texts),
     Trial(
-        [Row("jsonl-kernel", f"{_SHORT}, exact root, native, CPU time", _JSON, "s", at_most=2)],
-        _beside_reader("jsonl", EXACT, kernel=True),
+        [Row("jsonl-answerable", "10,000 such texts with --answerable, CPU time", _PLAIN, "s", at_most=35)],
+        partial(_compare_texts, count=_ANSWERABLE_TEXTS, options=("--answerable",)),
     ),
-    Trial(
-        [Row("jsonl-python", f"{_SHORT}, exact root, pure Python, CPU time", _JSON, "s", at_most=12)],
-        _beside_reader("jsonl", EXACT, kernel=False),
-    ),
-    Trial(
-        [
-            Row(
-                "jsonl-texts",
-                "1 M texts of 2.6 kB, exact root, native, CPU time",
-                "one SHA-256 pass",
-                "s",
-                at_most=5,
-            )
-        ],
-        _measure_texts,
-    ),
-    Trial(
-        [Row("jsonl-two-python", f"{_SHORT} on two processors, pure Python", "on one", "/s", at_least=1.7)],
-        partial(_measure_two, kernel=False),
-    ),
-    Trial(
-        [Row("jsonl-two-kernel", f"{_SHORT} on two processors, native", "on one", "/s")],
-        partial(_measure_two, kernel=True),
-    ),
-    Trial(
-        [Row("jsonl-normal", f"{_SHORT}, normal root too, native, CPU time", _JSON, "s")],
-        _beside_reader("jsonl", kernel=True),
-    ),
-    Trial(
-        [Row("csv", f"{_SHORT}, exact root, native, CPU time", "pyarrow's CSV reader", "s", at_most=5)],
-        _beside_reader("csv", EXACT, kernel=True),
-    ),
-    Trial(
-        [Row("parquet", f"{_SHORT}, exact root, native, CPU time", "pyarrow's Parquet reader", "s", at_most=5)],
-        _beside_reader("parquet", EXACT, kernel=True),
-    ),
+    Trial([Row("jsonl-two", f"{_SHORT} on two processors", "on one", "/s", at_least=1.7)], _measure_two),
+    Trial([Row("csv", f"{_SHORT}, CPU time", _PLAIN, "s", at_most=2.4)], partial(_compare, form="csv")),
+    Trial([Row("parquet", f"{_SHORT}, CPU time", _PLAIN, "s", at_most=2.4)], partial(_compare, form="parquet")),
+    Trial([Row("datatrove-rows", f"{_SHORT}, CPU time", _PEER, "s")], partial(_compare, baseline="datatrove")),
+    Trial([Row("datatrove-texts", f"{_LONG}, CPU time", _PEER, "s")], partial(_compare_texts, baseline="datatrove")),
     Trial(
         (
             Row("ten-million-time", "CPU time per record, 10 M short records", "1 M", "µs", at_most=FLAT),

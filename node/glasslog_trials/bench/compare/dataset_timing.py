@@ -8,7 +8,6 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from glasslog_host.install_command_hints import advise_packages
-from glasslog_host.native_extension import SWITCH, why_no_native_extension
 from glasslog_trials.bench.compare import dataset_baselines
 from glasslog_trials.bench.compare.process_cost import Cost, run
 from glasslog_trials.bench.compare.result_types import BenchSettings, MissingPrerequisiteError
@@ -19,13 +18,11 @@ EXACT = "--no-normal"
 _SECRET = "5a" * 32  # fixed, so that runs are comparable; it protects nothing
 
 
-def need(*packages: str, kernel: bool = False) -> None:
-    """Raise ``MissingPrerequisiteError`` if a package or, with ``kernel``, the native extension is missing."""
+def need(*packages: str) -> None:
+    """Raise ``MissingPrerequisiteError`` if a package is missing."""
     for package in packages:
         if find_spec(package) is None:
             raise MissingPrerequisiteError(f"{package} is not installed: {advise_packages(package)}")
-    if kernel and (why := why_no_native_extension()) is not None:
-        raise MissingPrerequisiteError(f"no native extension: {why}")
 
 
 def need_sha256sum() -> None:
@@ -48,28 +45,40 @@ def make_attest_arguments(setting: BenchSettings, path: Path, index: Path) -> li
     return ["attest", "dataset", path, "--index", index, "--secret", find_secret(setting), "--source", "synthetic"]
 
 
-def attest(setting: BenchSettings, path: Path, *options: object, kernel: bool = True, watch: bool = False) -> Cost:
+def attest(setting: BenchSettings, path: Path, *options: object, watch: bool = False) -> Cost:
     """Time `attest dataset` and delete its output, so that the next run starts cold."""
     folder = setting.scratch / "attested"
     folder.mkdir()
     words = [*make_attest_arguments(setting, path, folder / "index"), *options]
-    cost = run(setting.ours, *words, environment={} if kernel else {SWITCH: "off"}, watch=watch)
+    cost = run(setting.ours, *words, watch=watch)
     shutil.rmtree(folder)
     return cost
 
 
-def warm_up(setting: BenchSettings, form: str, *options: object, kernel: bool = True) -> Cost:
+def warm_up(setting: BenchSettings, form: str, *options: object) -> Cost:
     """Attest ten records twice to compile the bytecode, and return the second run's cost, which is start-up."""
     path = make_dataset(setting.data, form, 10, SHORT)
-    attest(setting, path, *options, kernel=kernel)
-    return attest(setting, path, *options, kernel=kernel)
+    attest(setting, path, *options)
+    return attest(setting, path, *options)
+
+
+def find_datatrove() -> Path:
+    """Return the Python of datatrove's environment; raises ``MissingPrerequisiteError`` if there is none."""
+    program = shutil.which("launch_pickled_pipeline")  # datatrove has no program of its own name
+    if program is None or not (python := Path(program).resolve().with_name("python")).exists():
+        raise MissingPrerequisiteError(
+            "datatrove's programs are not on the PATH; "
+            "install datatrove, orjson, regex, tokenizers and 'xxhash<4' in a virtual environment"
+        )
+    return python
 
 
 def time_baseline(setting: BenchSettings, baseline: str, path: Path) -> float:
-    """Return the CPU seconds of a named baseline on a file."""
-    python = Installation((sys.executable, "-P", "-m", dataset_baselines.__name__), setting.ours.environment)
-    few = [] if baseline == "sha256" else [make_dataset(setting.data, baseline, 10, SHORT)]
-    return float(run(python, baseline, *few, path).output)
+    """Return the CPU seconds of a baseline of ``dataset_baselines`` on a file."""
+    python = find_datatrove() if baseline == "datatrove" else sys.executable
+    program = Installation((str(python), "-P", dataset_baselines.__file__), setting.ours.environment)
+    few = [] if baseline == "sha256" else [make_dataset(setting.data, path.suffix[1:], 10, SHORT)]
+    return float(run(program, baseline, *few, path).output)
 
 
 def time_sha256sum(path: Path) -> float:
