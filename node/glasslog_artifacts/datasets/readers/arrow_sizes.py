@@ -46,6 +46,8 @@ class JsonSizer:
         """Return the total size of the values that are not null."""
         kind = array.type
         present: int = len(array) - array.null_count
+        if not present or is_type(kind, ("run_end_encoded",)):  # pyarrow does not count the nulls in runs
+            return 0
         if isinstance(kind, self._arrow.BaseExtensionType):
             is_measured = self._with_json_text or kind.extension_name != "arrow.json"
             return self._measure(array.storage) if is_measured else 0
@@ -54,7 +56,7 @@ class JsonSizer:
         if is_type(kind, LIST_TYPES + LIST_VIEW_TYPES):
             return self._measure_lists(array)
         if is_type(kind, ("map",)):
-            return self._measure_lists(array.view(self._arrow.list_(kind.field(0))), are_maps=True)
+            return self._measure_lists(self._drop_keys(array))
         if is_type(kind, ("struct",)):
             names_size: int = _WORD_BYTES * kind.num_fields
             return present * names_size + sum(map(self._measure, array.flatten()))
@@ -62,15 +64,18 @@ class JsonSizer:
             return self._measure_dictionary(array)
         return present * _WORD_BYTES if is_type(kind, ("boolean",)) else present
 
-    def _measure_lists(self, array: ArrowObject, *, are_maps: bool = False) -> int:
+    def _measure_lists(self, array: ArrowObject) -> int:
         commas = self._add_up(self._compute.list_value_length(array))
         if commas > RECORD_BYTES_MAX:
             return commas  # which is enough to know, and flattening may copy the items
         items = array.flatten()
-        if are_maps:
-            items = items.field(1)  # a key can be longer than the field name that it becomes
         nulls: int = items.null_count
         return commas + nulls * _WORD_BYTES + self._measure(items)
+
+    def _drop_keys(self, maps: ArrowObject) -> ArrowObject:
+        """Return each map's values as a list. A key can be longer than the field name that it becomes."""
+        offsets = self._arrow.concat_arrays([maps.offsets])  # pyarrow takes a mask only with unsliced offsets
+        return self._arrow.ListArray.from_arrays(offsets, maps.values.field(1), mask=maps.is_null())
 
     def _measure_dictionary(self, array: ArrowObject) -> int:
         """Measure only the entries in use, because all batches of a file may share one large dictionary."""

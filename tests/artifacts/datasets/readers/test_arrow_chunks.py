@@ -150,6 +150,13 @@ def test_times_in_and_outside_of_the_calendar_both_have_their_shapes(kind: str, 
     assert [shapes.why_never(record, normal=True) for record in piece.records()] == [None] * len(days)
 
 
+@pytest.mark.parametrize("item", [arrow.null(), arrow.string()])
+def test_maps_are_measured_in_a_slice_that_does_not_begin_the_array(item: Any) -> None:
+    maps = arrow.array([[("k", None)], None] * 550, arrow.map_(arrow.string(), item))
+    records = [record for piece in cut(write(arrow.table({"m": maps}), "arrow")) for record in piece.records()]
+    assert [record.meaning for record in records] == [{"m": {"k": None}}, {"m": None}] * 550
+
+
 def test_a_slice_travels_without_what_it_was_cut_from() -> None:
     data = write(arrow.table({"text": ["x" * 1_000] * 8_192}), "arrow")
     sizes = [len(pickle.dumps(piece)) for piece in cut(data)]
