@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import zip_longest
+from itertools import batched, zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.text.plurals import count_of
-from glasslog_artifacts.datasets.canonical_json import write
+from glasslog_artifacts.datasets.canonical_json import JsonColumn
 from glasslog_artifacts.datasets.json_scalars import Json
 from glasslog_artifacts.datasets.options import ReaderNotes
 from glasslog_artifacts.files.locations import Location
@@ -81,7 +81,7 @@ def pick_versions(
     numbers = {choice.identify(): (number, choice.candidates) for number, choice in enumerate(_read_choices(folder))}
     records, chosen = 0, set[int]()
 
-    def choose() -> Iterator[bytes]:
+    def choose() -> Iterator[Json]:
         nonlocal records
         for version, other in _read_versions(first, second, notes):
             records += 1
@@ -92,9 +92,10 @@ def pick_versions(
                     refuse("COINS-11", f"record {records} of {first} and {second} is not in the plan {folder}")
                 chosen.add(found[0])
                 kept = version if choice.candidates[0] == pick_candidate(key, *found) else other
-            yield _encode_record(kept, records, plain=output.suffix == ".txt")
+            yield kept
 
-    write_output(output, choose())
+    encode = _encode_texts if output.suffix == ".txt" else _encode_records
+    write_output(output, encode(choose()))
     return PickCounts(records, len(chosen))
 
 
@@ -147,9 +148,14 @@ def _encode_line(value: object) -> bytes:
     return json.dumps(value, ensure_ascii=False).encode() + b"\n"
 
 
-def _encode_record(value: Json, number: int, *, plain: bool) -> bytes:
-    if not plain:
-        return write(value) + b"\n"
-    if not isinstance(value, str) or "\n" in value:
-        refuse("COINS-11", f"record {number} is not a single line of text", "name an output that ends in .jsonl")
-    return value.encode() + b"\n"
+def _encode_records(values: Iterator[Json]) -> Iterator[bytes]:
+    for some in batched(values, 64, strict=False):  # writing each alone is several times slower
+        yield b"\n".join(JsonColumn(some).write()) + b"\n"
+
+
+def _encode_texts(values: Iterator[Json]) -> Iterator[bytes]:
+    for number, value in enumerate(values, 1):
+        if not isinstance(value, str) or "\n" in value:
+            step = "name an output that ends in .jsonl"
+            refuse("COINS-11", f"record {number} is not a single line of text", step)
+        yield value.encode() + b"\n"
