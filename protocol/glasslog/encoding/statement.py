@@ -12,15 +12,13 @@ from __future__ import annotations
 
 import json
 import re
-from collections import Counter
-from collections.abc import Callable
 from math import isfinite
 from typing import Any, NoReturn, cast
 
 import cbor2
 
 from glasslog.encoding import codec
-from glasslog.encoding.codec import INT_MIN, Key, Map, Value
+from glasslog.encoding.codec import INT_MIN, Map, Value
 from glasslog.errors import DecodeError, OlderRulesError
 from glasslog.limits import CBOR_DEPTH_MAX, STATEMENT_BYTES_MAX, SUBJECTS_MAX
 from glasslog.rule_versions import NEWEST, Rules
@@ -44,9 +42,6 @@ _ADOPT = (
 )
 _HEX = re.compile(r"(?:[0-9a-f]{2})+")
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")  # RFC 3986: a scheme, then no space and nothing beyond ASCII
-_SURROGATE = re.compile("[\ud800-\udfff]")
-_INTEGER_DIGITS_MAX = 20  # of 2**64 - 1; longer ones need not be converted to be refused
-_FLOAT_DIGITS_MAX = 17  # enough to identify any double (RFC 8259 section 6)
 
 
 def encode_statement(statement: Statement, rules: Rules = NEWEST) -> bytes:
@@ -302,26 +297,17 @@ def from_json(text: str | bytes) -> Statement:
     Raises:
         DecodeError: STMT-01 to STMT-13, with what to change.
     """
+    from glasslog.encoding.strict_json import parse_json  # lazy: verifying a model's proof reads no JSON statement
+
     if len(text) > JSON_BYTES_MAX:
         raise DecodeError("STMT-01", f"{len(text)} bytes of JSON, at most {JSON_BYTES_MAX} allowed")
-    try:
-        source = text.decode() if isinstance(text, bytes) else text
-        raw = json.loads(
-            source,
-            object_pairs_hook=_read_fields,
-            parse_int=_read_integer,
-            parse_float=_read_float,
-            parse_constant=_refuse_constant,
-        )
-    except UnicodeDecodeError as error:
-        raise DecodeError("STMT-02", f"not UTF-8 at byte {error.start}") from None
-    except json.JSONDecodeError as error:
-        raise DecodeError("STMT-02", f"not JSON: {error.msg.lower()} at line {error.lineno}") from None
-    except RecursionError:
-        raise DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX}") from None
-    statement = _map_strings(raw, "", _read_string, 0)
+    statement = parse_json(text, _read_digest)
     check_statement(statement)
     return cast("Statement", statement)
+
+
+def _read_digest(text: str) -> Value:
+    return bytes.fromhex(text) if _HEX.fullmatch(text) else text
 
 
 def to_json(statement: Statement) -> str:
@@ -345,65 +331,3 @@ def _to_json_item(value: Value) -> object:
     if isinstance(value, list):
         return [_to_json_item(item) for item in value]
     return value.hex() if isinstance(value, bytes) else value
-
-
-def _read_fields(pairs: list[tuple[str, Value]]) -> Map:
-    fields: Map = dict(pairs)
-    if len(fields) != len(pairs):
-        twice = Counter(name for name, _ in pairs).most_common(1)[0][0]
-        raise DecodeError("STMT-03", f"field {twice!r} appears twice in one object")
-    return fields
-
-
-def _read_integer(digits: str) -> int | float:
-    if digits == "-0":
-        return -0.0  # the only float that JSON can write as an integer
-    value = int(digits) if len(digits) <= _INTEGER_DIGITS_MAX else None
-    if value is None or not INT_MIN <= value <= codec.INT_MAX:
-        raise DecodeError("STMT-04", f"the integer {digits[:24]} does not fit 64 bits: write it as a string")
-    return value
-
-
-def _read_float(digits: str) -> float:
-    value = float(digits)
-    mantissa = re.sub(r"[eE].*|[-.]", "", digits).strip("0")
-    if value - value != 0 or len(mantissa) > _FLOAT_DIGITS_MAX or (value == 0 and mantissa):
-        raise DecodeError("STMT-04", f"the number {digits[:24]} does not fit a double without loss: write a string")
-    return value
-
-
-def _refuse_constant(word: str) -> Value:
-    raise DecodeError("STMT-04", f"{word} is not a JSON number: write null or a string")
-
-
-def _read_string(item: bytes | str, in_digest: bool) -> Value:
-    if isinstance(item, bytes):
-        raise TypeError("JSON has no byte strings")
-    if not item.isascii() and _SURROGATE.search(item):
-        raise DecodeError("STMT-06", "a string holds half of a surrogate pair")
-    return bytes.fromhex(item) if in_digest and _HEX.fullmatch(item) else item
-
-
-type _Change = Callable[[bytes | str, bool], Value]
-
-
-def _map_strings(value: Value, name: Key, change: _Change, depth: int) -> Value:
-    """Return ``value`` with ``change`` applied to every string, along with whether the string is a digest."""
-    if depth > CBOR_DEPTH_MAX:
-        raise DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX}")
-    if isinstance(value, dict):
-        in_digest = name == "digest"
-        fields: Map = {}
-        for key, item in value.items():
-            change(str(key), False)
-            if isinstance(item, bytes | str):
-                fields[key] = change(item, in_digest)
-            else:
-                fields[key] = _map_strings(item, key, change, depth + 1)
-        return fields
-    if isinstance(value, list):
-        return [
-            change(item, False) if isinstance(item, bytes | str) else _map_strings(item, "", change, depth + 1)
-            for item in value
-        ]
-    return value
