@@ -115,3 +115,17 @@ class _Reader:
         if info not in _SIMPLE:
             raise DecodeError("CBOR-13", f"unsupported CBOR simple value at byte {at}")
         return _SIMPLE[info]
+
+
+def count_items(value: Value) -> int:
+    """Return the number of items in a decoded value, including keys and the value itself."""
+    items, keys = [value], 0
+    for item in items:  # grows while it is walked
+        if isinstance(item, dict):
+            items.extend(item.values())
+            keys += len(item)
+        elif isinstance(item, list):
+            items.extend(item)
+        elif isinstance(item, Tagged):
+            items.append(item.value)
+    return len(items) + keys

@@ -16,7 +16,7 @@ import cbor2
 
 from glasslog.crypto import cose
 from glasslog.encoding import codec
-from glasslog.encoding.codec import ArrayReader, Tagged, Value
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.encoding.statement import Statement, read_statement
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
@@ -211,8 +211,10 @@ def check_entry(data: bytes, author: str, seq: int, rules: Rules = FIRST) -> Che
         return read_statement(_remove_prefix(data, LeafKind.STATEMENT, author, seq), rules)
     kind = leaf_kind(data)
     if kind is LeafKind.SIGNED:
+        from glasslog.encoding.lenient_cbor import count_items  # lazy: a model's proof has no signed statement
+
         signed = cose.parse_signed_statement(data, items_max=_SIGNED_ITEMS_MAX)
-        return None, _count_items(signed.headers)
+        return None, count_items(signed.headers)
     if kind not in (LeafKind.STATEMENT, LeafKind.SEALED):
         raise DecodeError("ENTRY-02", f"a leaf of kind {kind.value} is not an author's entry")
     commitment = _remove_prefix(data, kind, author, seq)  # fails for an attestation in an array of another length
@@ -226,19 +228,6 @@ def _remove_prefix(data: bytes, kind: LeafKind, author: str, seq: int) -> bytes:
     if not data.startswith(prefix):
         raise DecodeError("ENTRY-03", f"the entry does not have the expected author {author} and number {seq}")
     return data[len(prefix) :]
-
-
-def _count_items(value: Value) -> int:
-    items, keys = [value], 0
-    for item in items:  # grows while it is walked
-        if isinstance(item, dict):
-            items.extend(item.values())
-            keys += len(item)
-        elif isinstance(item, list):
-            items.extend(item)
-        elif isinstance(item, Tagged):
-            items.append(item.value)
-    return len(items) + keys
 
 
 # --- any leaf -------------------------------------------------------------------------------------
