@@ -14,6 +14,7 @@ import heapq
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
 from itertools import islice
+from operator import itemgetter
 from pathlib import Path
 from shutil import rmtree
 
@@ -156,7 +157,7 @@ class SearchIndex:
         Every transaction stores the batch's tag, so that rows from a different log are always detected.
         """
         tag = self._tag(store, reached)
-        rows.sort()
+        rows.sort(key=itemgetter(1))  # which sorts each table's rows, and is several times faster than comparing pairs
         with store_errors("writing", self.path):
             for start in range(0, len(rows), _TRANSACTION_ROWS_MAX):
                 self._put(rows[start : start + _TRANSACTION_ROWS_MAX], tag)

@@ -228,18 +228,20 @@ def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Sur
         size = len(name) if name.isascii() else len(name.encode(errors="surrogatepass"))
         if size <= last_size and (size < last_size or name < last_name):
             survey.is_sorted = False
-        last_name, last_size = name, size
+        last_name = name
+        last_size = size
 
         # The commonest kinds are handled here, because a call for each would double the time.
         kind = type(item)
         try:
-            if kind is str or kind is bytes:
-                if is_digest:
-                    _check_digest(item)
-                elif kind is bytes:
-                    _check_scalar(item, survey)
-            elif kind is dict:
+            if kind is dict:
                 _check_map(item, name == "digest", depth + 1, survey)
+            elif kind is str:
+                if is_digest and _HEX.fullmatch(item):
+                    _refuse_digest("is hexadecimal text, but must be encoded as bytes")
+            elif kind is bytes and is_digest:
+                if not item:
+                    _refuse_digest("is empty bytes where JSON can only have empty text")
             elif kind is list:
                 _check_list(item, depth + 1, survey)
             elif kind is not int or item < INT_MIN:
@@ -269,12 +271,8 @@ def _check_list(items: list[Any], depth: int, survey: _Survey) -> None:
         raise
 
 
-def _check_digest(digest: bytes | str) -> None:
-    if type(digest) is str:
-        if _HEX.fullmatch(digest):
-            raise _MisplacedError("STMT-13", "{} is hexadecimal text, but must be encoded as bytes")
-    elif not digest:
-        raise _MisplacedError("STMT-13", "{} is empty bytes where JSON can only have empty text")
+def _refuse_digest(fact: str) -> NoReturn:
+    raise _MisplacedError("STMT-13", "{} " + fact)
 
 
 def _check_scalar(item: object, survey: _Survey) -> None:
