@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable
 from concurrent.futures import Future
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, closing
 from pathlib import Path
 
 import pytest
@@ -38,6 +38,7 @@ from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.runtime import Runtime, take_waiting
 from glasslog_node.startup import assemble
 from glasslog_node.submission.request_body_parser import read_cose_batch, read_json_batch
+from glasslog_store import SearchIndex, search_index
 from glasslog_store.lmdb_environment import store_exists
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.spool import AdoptTip, Stage
@@ -390,6 +391,20 @@ async def test_a_third_party_s_signed_statement_is_logged_byte_for_byte_and_prov
         policy = read_policy(testnet.policy_path.read_bytes())
         verified = verify_bundle(make_bundle(lab.store, index), policy)
         assert verified.number == 1
+
+
+async def test_validator_indexes_a_peer_s_block_without_decoding_it_again(
+    testnet: testnets.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running(testnet, [node.name for node in testnet.nodes], MemoryHub()) as nodes:
+        lab, validator = nodes[testnet.labs[0].name], nodes[testnet.validators[0].name]
+        with closing(SearchIndex(tmp_path / "index")) as index:
+            validator.index = index
+            await publish(lab, 1)
+            await reach([validator], published(lab))
+            monkeypatch.delattr(search_index, "_decode_keys")
+            index.catch_up(validator.store)
+            assert index.by_author(lab.name) != []
 
 
 @pytest.mark.parametrize(("size", "steps"), [(100, [64, 6]), (1 << 20, [2] * 35)])
