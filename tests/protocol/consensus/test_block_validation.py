@@ -116,11 +116,11 @@ def test_queued_block_that_lost_to_a_finalized_one_is_dropped():
 
 
 def test_restart_does_not_validate_stored_blocks_again(monkeypatch):
-    bench = Bench()
-    bench.hear("lab", body(ONE))
+    bench, block = Bench(), block_of([statement()])
+    bench.hear("lab", body(block))
     monkeypatch.delattr(entry, "read_statement")
     bench.boot()
-    assert ONE.ref in bench.replica.block_pool
+    assert block.ref in bench.replica.block_pool
 
 
 def test_queued_block_is_not_requested():

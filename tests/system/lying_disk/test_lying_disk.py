@@ -63,12 +63,14 @@ def test_two_validators_rebuild_at_once_and_keep_their_state(network):
     before = [count_rebuilds(network, name) for name in victims]
     for name in victims:
         network.stop(name)
+    earlier_lines = {name: len(network.read_log(name)) for name in victims}  # an earlier trial may have lost state
     for name in victims:
         zero_pages_with(network.data(name) / "data.mdb", b"first0-0 score 41")  # a value's first page has its header
         network.start(name)
     require_whole(network, *victims)
     assert [count_rebuilds(network, name) for name in victims] == [count + 1 for count in before]
-    assert not any("state was lost" in line for name in victims for line in network.read_log(name)[-30:])
+    lines = [line for name in victims for line in network.read_log(name)[earlier_lines[name] :]]
+    assert [line for line in lines if "state was lost" in line] == []
     network.log_entries(victims[0], "rebuilt", 1)
 
 
