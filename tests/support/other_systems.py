@@ -110,7 +110,11 @@ def run_wine(folder: Path) -> Generator[System]:
 
 def _install_python(folder: Path) -> None:
     options = ["--quiet", "--yes", "--prefix", folder, "--platform", "win-64", "--channel", "conda-forge"]
-    subprocess.run(["micromamba", "create", *options, f"python={WINDOWS_PYTHON}"], check=True)
+    command = ["micromamba", "create", *options, f"python={WINDOWS_PYTHON}"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if "does not exist" in done.stderr:
+        pytest.skip(f"conda-forge offers no Python {WINDOWS_PYTHON} for Windows here")
+    assert done.returncode == 0, done.stderr
     (folder / "DLLs/_wmi.pyd").unlink(missing_ok=True)  # it crashes Wine 8, and `platform` works without it
 
 

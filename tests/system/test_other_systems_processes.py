@@ -72,7 +72,14 @@ def scene(system, download, tmp_path_factory) -> Iterator[Scene]:
         system.run("publisher", "status")
         shutil.copytree(download, MODEL, copy_function=shutil.copyfile)
         Path(MODEL, "说明.txt").write_bytes(b"line ends\r\nand \x1a, which ends a file in text mode\n")
-        scene.published = system.run("publish", MODEL, "--name", "embedder@1", "--license", "Apache-2.0").stdout
+        release = (
+            "--name",
+            "embedder@1",
+            "--license",
+            "Apache-2.0",
+            "--yes",
+        )  # its card names a base that is not cited
+        scene.published = system.run("publish", MODEL, *release).stdout
         yield scene
 
 

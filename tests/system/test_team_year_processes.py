@@ -186,9 +186,9 @@ def nobody_writes_for_a_week(team):
 
 def the_export_stops(team):
     pods, inventory = dict(team.pods), dict(team.inventory)
-    team.company.wait(hours=48)
+    team.company.wait(hours=16)
     team.expect(alerts=["stale"])
-    team.company.wait(hours=25)
+    team.company.wait(hours=9)
     team.expect(dict.fromkeys(pods, NO_VERDICT), dict.fromkeys(inventory, "undetermined"))
     team.export()
     team.expect(pods, inventory, ["recovered"])

@@ -29,7 +29,7 @@ from glasslog_trials.testnet_runner import THIS
 
 _ENTRIES_EACH = 3  # an admission, a key set and a model
 _ADMISSION = Admission(status="active", quota=Quota(entries_per_day=1_000, bytes_per_day=4 << 20))
-_WEIGHTS = "model.safetensors"
+_WEIGHTS = "model/model.safetensors"  # `verify` refuses a trust policy that is beside the weights
 _ANY_AGE = 10**9  # seconds; the logs have a fixed date
 
 
@@ -89,6 +89,7 @@ def _make_log(home: Path, count: int, *, has_publishers: bool) -> None:
     maker = ReplicaMaker(keys)
     with create_replica(home, maker) as store:
         header = json.dumps({"weight": {"dtype": "U8", "shape": [8], "data_offsets": [0, 8]}}).encode()
+        (home / _WEIGHTS).parent.mkdir()
         (home / _WEIGHTS).write_bytes(len(header).to_bytes(8, "little") + header + bytes(range(8)))
         models = _make_models(count if has_publishers else count * _ENTRIES_EACH, read_model(home / _WEIGHTS))
         logged = _relay(models, maker.genesis.hash) if has_publishers else chain.from_iterable(models)

@@ -64,7 +64,8 @@ def run(
         output.seek(0)
         errors.seek(0)
         if status:
-            last_line = errors.read().decode(errors="replace").strip().rpartition("\n")[2]
+            said = errors.read() or output.read()  # with --json, a verdict is on standard output
+            last_line = said.decode(errors="replace").strip().rpartition("\n")[2]
             raise OperatingError(
                 "BENCH-02", f"{shlex.join(command)[:300]} ended with status {status}: {last_line[:400]}"
             )
