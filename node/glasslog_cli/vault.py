@@ -57,7 +57,7 @@ from glasslog_lab.sealing.encryption_and_escrow import (
     open_share,
     split_secret,
 )
-from glasslog_lab.sealing.periodic_commitments import PERIOD_SECONDS, find_period, queue_item, tick
+from glasslog_lab.sealing.periodic_commitments import PERIOD_SECONDS, Move, find_period, queue_item, tick
 from glasslog_lab.sealing.vault import Vault, name_item, read_private
 from glasslog_lab.submission.node_address import format_node_command
 
@@ -530,10 +530,12 @@ def heartbeat(
     make_private_folder(outbox)
 
     def send(item: bytes, key: str) -> None:
-        write_private(outbox / f"{key}.sealed", item, replace=True)
+        path = outbox / f"{key}.sealed"
+        write_private(path, item, replace=True)
+        print_line(f"{path}: this period's entry. Next: {_format_step('log', 'submit', path, '--wait')}")
 
-    move = tick(Vault.open(vault), int(time.time()), send, period_seconds=period)
-    print_line(move.value)
+    if tick(Vault.open(vault), int(time.time()), send, period_seconds=period) is Move.REST:
+        print_line(Move.REST.value)
 
 
 def choose_opening(path: Path, field: str | None) -> Callable[[bytes], bytes]:

@@ -257,6 +257,6 @@ def _advise(result: WithdrawResult) -> Iterator[str]:
         if result.reason not in NOT_FOR_CAUSE:
             yield f"Allowlist rules that name {result.publisher} refuse these weights, whoever pinned them."
         yield "Copies that are already loaded keep running."
-        yield "To pin these files again, use `glasslog pin --again`."
+        yield "To pin these files again, add --again to `glasslog pin`."
         return
     yield "Offline checks of its proof file still pass, so also remove the download and tell its users."

@@ -515,7 +515,7 @@ def test_commands_from_statement_to_auditor(shell: Callable[..., str]) -> None:
     assert opened["statement"] == json.loads(to_json(said(1)))
     assert "all opened" in shell("decrypt", "d", "--key", "k", "--policy", "policy")
     shell("seal", "r.json", "--vault", "v", "--queue")
-    assert shell("heartbeat", "--vault", "v", "--outbox", "out") == "seal the period's entry and send it\n"
+    assert "log submit out/period-" in shell("heartbeat", "--vault", "v", "--outbox", "out")
     assert [path.stat().st_size for path in Path("out").iterdir()] == [69]
     refused("SEAL-29", lambda: shell("erase", name, "--vault", "v"))
     shell("erase", name, "--vault", "v", "--yes")

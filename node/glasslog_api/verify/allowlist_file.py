@@ -34,6 +34,7 @@ _KEYS_FOR_OPTIONS = {
     "leave out --weights-only": "remove weights_only from the rule",
     "--follow-links": "follow_links = true in the allowlist",
     "--log ADDRESS": 'log = "ADDRESS" in the allowlist',
+    "use a local copy of the log": "set the allowlist's log to a local copy",
     "add --offline": "set offline = true in the allowlist",
     "add --max-age": "set the allowlist's max_age to",
 }

@@ -163,6 +163,8 @@ class Verifier:
         is_unreachable = not request.copies.is_empty and self._chooser.is_unreachable
         if is_unreachable and self._could_verify_offline(model, request):
             reasons[0] = replace(reasons[0], next_step=f"{reasons[0].next_step}; or {_ADD_OFFLINE}")
+        if self._options.offline and reasons[0].code == "no-log":
+            reasons[0] = replace(reasons[0], next_step=f"{reasons[0].next_step}, and leave out --offline")
         if request.allowlist is not None:
             from glasslog_api.verify.allowlist_file import advise_keys
 

@@ -119,7 +119,19 @@ def select_rule(find: Find, files: ModelFiles | None, request: Request, known: S
             return selected, used
         selected.allowlist = used
         failures.append(selected)
-    return min(failures, key=_measure_distance)
+    return _choose_failure(failures)
+
+
+def _choose_failure(failures: Sequence[VerificationError]) -> VerificationError:
+    """Return the nearest rule's failure. One that only lacks a log also says why another rule refuses the release."""
+    nearest = min(failures, key=_measure_distance)
+    refusals = [each for each in failures if each.status == REFUSED and each.release is not None]
+    if not refusals or any(reason.code != "no-log" for reason in nearest.reasons):
+        return nearest
+    refusal = min(refusals, key=_measure_distance)
+    explained = VerificationError(nearest.status, [*nearest.reasons, *refusal.reasons])
+    explained.allowlist = nearest.allowlist
+    return explained
 
 
 def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, bool, int]:
