@@ -182,6 +182,16 @@ def test_a_withdrawal_that_this_machine_has_seen_counts_offline(log, withdrawn):
     assert log.check("unrelated", "--offline") == (0, [])
 
 
+def test_a_rule_that_needs_a_log_does_not_hide_a_remembered_withdrawal(log):
+    _, release = log.release_with_proof(LAB, "model")
+    log.add(LAB, withdraw(release))
+    assert log.check("model", "--log", "site") == (1, ["withdrawn"])
+    rules = f'[[allow]]\npublishers = ["{LAB}"]\n[[allow]]\npinned_by = ["{LAB}"]\n'
+    Path("rules.toml").write_text(f'policy = "policy"\noffline = true\n{rules}')
+    done = run_cli("verify", "model", "--allowlist", "rules.toml", "--json")
+    assert (done.returncode, [reason["code"] for reason in done.json["reasons"]]) == (2, ["no-log", "withdrawn"])
+
+
 # --- accepting an objection ---
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -15,7 +15,7 @@ from glasslog.errors import ProtocolError
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.request import Options, Request, find_copies, require_policy
-from glasslog_api.verify.result import AllowlistUsed, Reason
+from glasslog_api.verify.result import REFUSED, AllowlistUsed, Reason, VerificationError
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.rule_conditions import RuleConditions
 from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, is_same_node
@@ -156,6 +156,16 @@ def _apply_rule(rule: Rule, options: Requirements, publishers: tuple[str, ...]) 
         may_accept=not options.is_strict,
         conditions=RuleConditions(rule, options.publishers, options.pinners, options.rule.licenses),
     )
+
+
+def add_refusal(nearest: VerificationError, others: Sequence[VerificationError]) -> VerificationError:
+    """Return the nearest rule's failure. One that only lacks a log also says why another rule refuses the release."""
+    refusal = next((each for each in others if each.status == REFUSED and each.release is not None), None)
+    if refusal is None or any(reason.code != "no-log" for reason in nearest.reasons):
+        return nearest
+    explained = VerificationError(nearest.status, [*nearest.reasons, *refusal.reasons])
+    explained.allowlist = nearest.allowlist
+    return explained
 
 
 def advise_keys(reason: Reason) -> Reason:

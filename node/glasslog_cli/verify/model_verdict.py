@@ -207,7 +207,8 @@ def describe_failure(error: VerificationError, model: str, notes: Sequence[str],
         rows += [("compared with", name_attested(error))] if attested else []
     width = max(len(_NEAREST_RULE), *(len(label) for label, _ in rows))
     yield from (format_row(label, text, width) for label, text in rows)
-    yield _describe_policy(error, verbose=verbose)
+    if error.trust_policy is not None:  # invalid options are refused before any policy is read
+        yield _describe_policy(error, verbose=verbose)
     yield f"Next: {error.next_step}"
 
 

@@ -11,7 +11,7 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.publishers.registry import Registry
-from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
+from glasslog.publishers.statements import unwrap, verify_publisher_entry
 from glasslog_api.verify.result import Reason
 from glasslog_reader.searching.log_entry import Entry, is_publisher
 
@@ -22,11 +22,6 @@ if TYPE_CHECKING:
     from glasslog.predicates.base import Predicate
 
 _RELEASE_TYPES = (Model.type_uri(), Release.type_uri())
-
-
-def is_publisher_id(text: str) -> bool:
-    """Return whether a text is a publisher ID in hexadecimal."""
-    return is_publisher(text) and sponsor_of(text) is None
 
 
 def is_by(entry: Entry | Claim[Predicate], wanted: str) -> bool:

@@ -119,19 +119,12 @@ def select_rule(find: Find, files: ModelFiles | None, request: Request, known: S
             return selected, used
         selected.allowlist = used
         failures.append(selected)
-    return _choose_failure(failures)
-
-
-def _choose_failure(failures: Sequence[VerificationError]) -> VerificationError:
-    """Return the nearest rule's failure. One that only lacks a log also says why another rule refuses the release."""
-    nearest = min(failures, key=_measure_distance)
-    refusals = [each for each in failures if each.status == REFUSED and each.release is not None]
-    if not refusals or any(reason.code != "no-log" for reason in nearest.reasons):
+    nearest, *others = sorted(failures, key=_measure_distance)
+    if not others:
         return nearest
-    refusal = min(refusals, key=_measure_distance)
-    explained = VerificationError(nearest.status, [*nearest.reasons, *refusal.reasons])
-    explained.allowlist = nearest.allowlist
-    return explained
+    from glasslog_api.verify.allowlist_file import add_refusal  # only an allowlist has several rules
+
+    return add_refusal(nearest, others)
 
 
 def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, bool, int]:

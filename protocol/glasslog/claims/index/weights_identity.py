@@ -186,11 +186,6 @@ class Weights:
             views += (view for view in _list_views(_sort_by_size(measured), local.absent) if view not in views)
         return cls(frozenset(filter(None, roots)), views, [listing] if listing else [])
 
-    @classmethod
-    def of_download(cls, local: LocalFiles) -> Weights:
-        """Return what a download's measured digests add to the identity of any attestation of it."""
-        return cls(frozenset(filter(None, [local.manifest])), _list_views(_sort_by_size(local.measured), ()))
-
     def as_base(self, cited: Iterable[Pin] = ()) -> Weights:
         """Return these weights as a base model, whose other files are known only from the pins of a cited commit."""
         return replace(self, listings=[listing for pin in cited if (listing := Listing.of(pin))])
