@@ -109,7 +109,7 @@ def run_wine(folder: Path) -> Generator[System]:
 
 
 def _install_python(folder: Path) -> None:
-    options = ["--quiet", "--yes", "--prefix", folder, "--platform", "win-64", "--channel", "conda-forge"]
+    options = ["--yes", "--prefix", folder, "--platform", "win-64", "--channel", "conda-forge"]
     command = ["micromamba", "create", *options, f"python={WINDOWS_PYTHON}"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if "does not exist" in done.stderr:
