@@ -145,7 +145,7 @@ def test_a_plan_keeps_the_earlier_weighting(case: Case, tmp_path: Path, why: str
     if why == "it has a key":
         glasslog(*case.list_init_words(plan, "stored", "ab" * 32))
     else:
-        (plan / "plan.toml").write_text('weighting = "reference-v1"\n')
+        (plan / "plan.toml").write_text('weighting = "reference-v1"\nreferences = ["listed.json"]\n')
     before = read_files(plan)
     glasslog(*case.list_init_words(plan, why.replace(" ", "-")))
     assert read_files(plan) == before
@@ -191,7 +191,7 @@ def test_a_plan_that_cannot_be_prepared_logs_nothing(case: Case, tmp_path: Path,
     plan, model = case.write_plan(tmp_path / "plan"), None
     if fault == "no weights":
         model = case.folder / "listed.json"
-        (plan / "plan.toml").write_text('weighting = "owner-v2"\n')
+        (plan / "plan.toml").write_text('weighting = "owner-v2"\nreferences = ["listed.json"]\n')
     elif fault == "another tokenizer":
         model = case.folder / "base"
     elif fault == "short texts":

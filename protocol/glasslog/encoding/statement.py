@@ -15,7 +15,7 @@ import re
 from math import isfinite
 from typing import Any, NoReturn, cast
 
-import cbor2
+lazy import cbor2  # the recorder imports this module in training environments that lack it
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import INT_MIN, Map, Value
