@@ -92,6 +92,8 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
     loaded, read = json.loads(done.stdout.splitlines()[-1])
     assert "glasslog_cli.command_dispatch" in loaded
     forbidden = set((NEVER + unused).split())
+    if words.startswith("attest dataset"):
+        forbidden.remove("numpy")  # it sorts the keys and hashes their tree
     assert [name for name in forbidden if name.startswith("glasslog") and not find_spec(name)] == [], "a module moved"
     assert {*loaded} & forbidden == set()
     assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"

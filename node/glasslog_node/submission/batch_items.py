@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import cast
 
 import cbor2
-import trio
+lazy import trio  # `log submit` imports this module, also in installations without the extra `node`
 
 from glasslog.encoding.statement import Statement, read_statement
 from glasslog.errors import DecodeError

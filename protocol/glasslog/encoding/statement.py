@@ -125,10 +125,11 @@ def _explain(data: bytes, refusal: cbor2.CBORDecodeError | DecodeError) -> Decod
             size_max=STATEMENT_BYTES_MAX,
             text_keys_only=True,
             depth_max=STATEMENT_DEPTH_MAX,
-            items_max=_LOCATED_ITEMS_MAX,
+            items_max=min(len(data), _LOCATED_ITEMS_MAX),
         )
     except DecodeError as fault:
-        if fault.code != "CBOR-16":
+        has_given_up = fault.code == "CBOR-16" and len(data) > _LOCATED_ITEMS_MAX
+        if not has_given_up:
             return fault
     if isinstance(refusal, DecodeError):
         return refusal
