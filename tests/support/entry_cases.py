@@ -73,6 +73,8 @@ def make_entry(draw):
 
 def mutate(draw, data):
     """Replace up to two bytes by nothing, noise, a longer encoding of the same head, or the preceding bytes."""
+    if not data:
+        return draw.randbytes(1)
     at = draw.randrange(len(data))
     longer_head = bytes([data[at] & 0xE0 | 24, data[at] & 0x1F])
     flipped = bytes([data[at] ^ 1 << draw.randrange(8)])
