@@ -37,10 +37,13 @@ def time_plain_pass():
     """Return the seconds in which the standard library parses, rewrites and hashes an attestation as JSON."""
     attestations = islice(VariedAttestations("lab", bytes(32)), 2_048)
     lines = [json.dumps(cbor2.loads(each), default=bytes.hex) for each in attestations]
-    begun = time.thread_time()
-    for line in lines:
-        sha256(json.dumps(json.loads(line), sort_keys=True).encode()).digest()
-    return (time.thread_time() - begun) / len(lines)
+    samples = []
+    for _ in range(15):
+        begun = time.thread_time()
+        for line in lines:
+            sha256(json.dumps(json.loads(line), sort_keys=True).encode()).digest()
+        samples.append((time.thread_time() - begun) / len(lines))
+    return median(samples)
 
 
 async def sustain(setting, fleet):
