@@ -6,14 +6,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from hashlib import sha256
 from pathlib import Path
 
 import httpx
 import pytest
 
+from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog_host.http.http_client import NO_TLS
 from glasslog_trials import testnet as testnets
-from support.waiting import PATIENCE
+from support.waiting import PATIENCE, wait_until
 from surface.stored import COMMITS, make_cases, run_network, unpack_stored
 from surface.stored_commands import EVALUATION, TRUST, run_commands
 from surface.stored_operator import LAB_NODE, ask
@@ -47,6 +49,12 @@ PATHS = (
 
 def use_network(folder: Path, testnet: testnets.Testnet, indices: Mapping[str, int]) -> None:
     """Submit through the lab's node, and fetch stored entries from it. ``indices`` names some of those."""
+    # A node rebuilds the search index of an early release, and knows no entry by its digest until then (E2).
+    digest = sha256(TransparentStatement.parse((folder / "signed.cose").read_bytes()).leaf).hexdigest()
+    for node in testnet.validators:
+        url = f"http://{node.config.http.bind}/entries/{digest}"
+        wait_until(lambda url=url: httpx.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).status_code == 200)
+
     validators = " ".join(f"--node http://{node.config.http.bind}" for node in testnet.validators)
     run_commands(folder, COMMANDS, validators=validators)
     for path in PATHS:
