@@ -94,6 +94,18 @@ def find_statements(word: str, places: LookupSources) -> Sequence[Statement] | N
     return [_check_envelope(fetched, word, places.node, places)]
 
 
+def is_queued(identifier: bytes, node: str | None, spool: Path | None) -> bool:
+    """Return whether an attestation waits in the user's spool or at the user's node."""
+    from glasslog_lab.client import Client
+
+    if _read_spool(identifier.hex(), spool) is not None:
+        return True
+    if node is None:
+        return False
+    with Client(node, patience=0) as client:
+        return client.state(identifier.hex()) is not None
+
+
 def _find_envelope(word: str, node: str, places: LookupSources) -> Sequence[Statement] | None:
     """Return the envelope for an id in a node's log, because another author cannot cite the id inside it (PB10)."""
     from glasslog_lab.client import Client

@@ -191,18 +191,6 @@ def add_author(reference: Resource, author: str, lookup: Lookup) -> Resource:
     return replace(reference, annotations={**(reference.annotations or {}), "author": author})
 
 
-def add_first_author(reference: Resource, lookup: Lookup | None) -> Resource:
-    """Apply ``add_author`` to a reference that names no author, for the member who logged its ID first.
-
-    A reference that was written before a training would otherwise bind nobody, once anybody logs a copy.
-    """
-    identifier = digest_of(reference, STATEMENT)
-    if identifier is None or lookup is None or "author" in (reference.annotations or {}):
-        return reference
-    first = next(lookup.read_earliest(Query(frozenset([identifier]), frozenset([Role.ID])), lookup.size), None)
-    return reference if first is None else add_author(reference, first.author, lookup)
-
-
 def add_author_at(reference: Resource, index: int, log: str | None, policy: Path | None, on_note: OnNote) -> Resource:
     """Apply ``add_author`` to a reference that the user gave as a log index. An unreadable log gives a warning."""
     source, trusted = resolve_log(log), resolve_policy(policy)

@@ -143,17 +143,22 @@ def _check_against_log(
         return precheck(statements, author, lookup), lookup.size
 
 
-def check_citations(statements: Sequence[Statement], node: str | None) -> None:
-    """Check references to publishers' attestations before they go to ``node`` (PB10).
+def check_citations(statements: Sequence[Statement], places: LookupSources, waivers: Collection[str] | None) -> None:
+    """Check whose attestations the references mean, before they go to a node (PB10, V17).
+
+    Without ``waivers``, as with ``--as-is``, only the references to publishers' attestations are checked.
 
     Raises:
-        OperatingError: ATTEST-05.
+        OperatingError: ATTEST-05, GATE-09.
     """
-    if node is None:
+    if places.node is None:
         return
+    from glasslog_api.attest.cited_sources import check_sources
     from glasslog_api.attest.publisher_references import check_references
 
-    check_references(statements, node)
+    check_references(statements, places.node)
+    if waivers is not None:
+        check_sources([*map(encode_statement, statements)], places.node, waivers, places.spool)
 
 
 def _describe(problem: Problem, size: int | None, statements: Sequence[Statement], node: str | None) -> str:
@@ -265,8 +270,8 @@ class Submitter:
             return None
         from glasslog_lab.client import Client
 
-        check_citations([statement], places.node)
         waivers = None if self.as_is else read_waivers(self.waive)
+        check_citations([statement], places, waivers)
         for warning in list_warnings([statement], places.node, waivers=waivers):
             places.on_note(warning)
         with Client(places.node, token_file=places.token_file, spool=places.spool) as client:

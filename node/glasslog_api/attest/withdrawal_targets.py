@@ -8,15 +8,16 @@ from pathlib import Path
 
 from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
-from glasslog.gate.rejections_and_waivers import Fault, GateError, make_waiver
+from glasslog.gate.rejections_and_waivers import Fault, make_waiver
 from glasslog.predicates.base import list_subjects, read_subjects
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets
-from glasslog_api.attest.attestation_lookup import LookupSources, find_statements, is_id
+from glasslog_api.attest.attestation_lookup import LookupSources, is_id, is_queued
+from glasslog_api.attest.cited_sources import refuse_unwaived
 from glasslog_api.attest.publisher_references import list_places, open_own_log
 from glasslog_host.contexts import resolve_node
-from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.errors import OperatingError
 from glasslog_lab.client import Client
 from glasslog_lab.submission.budget_wait import fetch_budget_wait
 from glasslog_reader.lineage_rules_precheck import make_pending_entries
@@ -58,9 +59,7 @@ def check_targets(statements: Sequence[Statement], node: str, waivers: Collectio
     if any(map(_is_withdrawal, statements)):
         with suppress(OperatingError, ProtocolError), open_own_log(node) as (lookup, author):
             faults = list_unmatched(statements, lookup, author, node, spool)
-    if refused := [fault for fault in faults if fault.waiver not in waivers]:
-        with as_operating():
-            raise GateError(refused, len(statements))
+    refuse_unwaived(faults, waivers, len(statements))
 
 
 def list_unmatched(
@@ -75,7 +74,7 @@ def list_unmatched(
         pending = make_pending_entries(statements, author, lookup)
         if targets & _list_keys(pending) or _is_logged(targets, lookup, author):
             continue
-        if any(_is_queued(digest, node, spool) for algorithm, digest in targets if algorithm == STATEMENT):
+        if any(is_queued(digest, node, spool) for algorithm, digest in targets if algorithm == STATEMENT):
             continue
         caveat = ", unless its target still waits for the node's byte budget" if _has_spent_budget(node) else ""
         fact = f"the withdrawal has no effect{caveat}: {_explain(targets, lookup, author)}"
@@ -106,16 +105,6 @@ def _is_logged(targets: set[Key], lookup: Lookup, author: str) -> bool:
     # The search index does not have the files digest of a model without a content root (VD1).
     models = lookup.search(Query(types=frozenset(Model.type_uris()), author=author))
     return bool(targets & _list_keys(models))
-
-
-def _is_queued(identifier: bytes, node: str | None, spool: Path | None) -> bool:
-    """Return whether an attestation waits in the user's spool or at the user's node."""
-    if find_statements(identifier.hex(), LookupSources(spool=spool)) is not None:
-        return True
-    if node is None:
-        return False
-    with Client(node, patience=0) as client:
-        return client.state(identifier.hex()) is not None
 
 
 def _has_spent_budget(node: str | None) -> bool:

@@ -23,7 +23,7 @@ from glasslog.publishers.statements import unwrap
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.attestation_lookup import LookupSources, is_envelope, is_id, read_file
 from glasslog_api.attest.base_check import open_citing_log
-from glasslog_api.attest.publisher_references import add_author, add_first_author, add_id
+from glasslog_api.attest.publisher_references import add_author, add_id
 from glasslog_api.attest.references import References, parse_resource
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts.model_cards import cite_hub_base, is_public_repository
@@ -166,7 +166,6 @@ class ModelCiter:
         if logged is None:
             return Citation(word, reference, reference)
         reference = add_id(reference, choose_id(logged, self.own.author))  # a publisher's is cited by its envelope
-        reference = add_first_author(reference, self.own.lookup)
         return Citation(word, reference, reference, _name_attestation(logged))
 
     def _cite_entry(self, word: str) -> Citation:
@@ -182,7 +181,10 @@ class ModelCiter:
             refuse("PUBLISH-01", f"{word} is neither a file nor a logged attestation of a model", step)
         root = logged.digest(TENSORS)
         reference = Resource(name=logged.predicate.name, digest=None if root is None else {TENSORS: root})
-        reference = self._add_attestation(reference, logged)
+        if is_id(word):  # unlike a log index, an id does not tell whose entry is meant
+            reference = add_id(reference, choose_id(logged, self.own.author))
+        else:
+            reference = self._add_attestation(reference, logged)
         return Citation(word, reference, reference, _name_attestation(logged))
 
     def _hash(self, location: Location) -> bytes:

@@ -21,7 +21,7 @@ from glasslog.predicates.reference_fields import add_role
 from glasslog.predicates.training import ModelRole, TrainingRun, read_role
 from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.attest.publisher_references import add_first_author, add_id
+from glasslog_api.attest.publisher_references import add_id
 from glasslog_api.publish.model_citation import Citation, ModelCiter, identify_model
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
@@ -242,8 +242,7 @@ def _check_roles(uses: dict[NamedModel, _Use]) -> None:
 
 def _cite_recorded(model: RecordedModel, citer: ModelCiter) -> Citation:
     if model.cited is not None:
-        reference = add_first_author(model.cited, citer.own.lookup)
-        return Citation(model.location, reference, reference)
+        return Citation(model.location, model.cited, model.cited)
     if model.is_changed:
         return Citation(model.location, None, None, "Its files were rewritten after the run read them.")
     if model.root is not None or Path(model.location).is_dir():

@@ -194,7 +194,7 @@ class ReleasePlan:
         if stage.coverage is not None:
             self.on_note(stage.coverage)
         named = tuple(Resource(digest=dataset.digest) for dataset in datasets)
-        run, *segments = stage.attest(named, wanted, others, self.own.lookup)
+        run, *segments = stage.attest(named, wanted, others)
         logged = find_logged_run(stage.head, self.own.lookup, self.own.key)
         if logged is not None:  # such as by `attest run --follow`, or for a checkpoint
             self._check_logged_datasets(TrainingRun.read(run), logged, is_named=bool(datasets))

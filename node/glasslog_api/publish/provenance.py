@@ -15,7 +15,6 @@ from glasslog.predicates.training import ModelRole
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_artifacts.files.locations import Location
 from glasslog_lab.dataset_input import DatasetInput
-from glasslog_reader.lookup import Lookup
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +103,7 @@ class RecordedRun:
     datasets: Sequence[DatasetInput]
     declares_data: bool
     coverage: str | None
-    attest: Callable[[tuple[Resource, ...], Resource | None, OtherModels, Lookup | None], Sequence[Statement]]
+    attest: Callable[[tuple[Resource, ...], Resource | None, OtherModels], Sequence[Statement]]
     models: RunModels
     is_source: bool = True
     checkpoints: tuple[Checkpoint, ...] = ()

@@ -10,7 +10,6 @@ from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.custody import RunStart
 from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
 from glasslog.predicates.training import TrainingRun
-from glasslog_api.attest.publisher_references import add_first_author
 from glasslog_api.publish.provenance import RecordedModel, RunModels
 from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_artifacts.weights.reading_versions import is_weights
@@ -19,14 +18,11 @@ from glasslog_lab.recorder.artifact_locations import OtherModel, RunInputs
 from glasslog_lab.recorder.attestations import run_statement
 from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file
 from glasslog_lab.recorder.kit import kit_path, read_kit
-from glasslog_reader.lookup import Lookup
 
 
-def cite_datasets(
-    start: RunStart, inputs: RunInputs, given: Sequence[Resource], lookup: Lookup | None
-) -> tuple[Resource, ...]:
+def cite_datasets(start: RunStart, inputs: RunInputs, given: Sequence[Resource]) -> tuple[Resource, ...]:
     """Return the ``given`` datasets, or else those that a run committed to, with the attestations that it named."""
-    cited = {digest_of(dataset, RECORDS): add_first_author(dataset, lookup) for dataset in inputs.cited_datasets}
+    cited = {digest_of(dataset, RECORDS): dataset for dataset in inputs.cited_datasets}
     datasets = list[Resource]()
     for dataset in given or TrainingRun.read(run_statement(start)).datasets:
         if digest_of(dataset, STATEMENT) is None:

@@ -309,6 +309,8 @@ def _release(
     assembled = assemble(plan, request, datasets)
     planned = assembled.planned
     pending = [item for item in planned if item.logged is None]
+    if session is not None and not request.as_is:
+        session.check_sources(pending, request.waivers)
     copied = None if destination is None else name_copy(destination.text, copy)
     warnings += assembled.warnings
     if pending and dry_run and request.confirm is None:

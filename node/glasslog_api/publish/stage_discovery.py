@@ -29,7 +29,6 @@ from glasslog_lab.derivation.tensor_reader import Weights
 from glasslog_lab.recorder.artifact_locations import RunInputs, read_inputs
 from glasslog_lab.recorder.attestations import RunDetails, journal_statements
 from glasslog_lab.recorder.environment import DATASETS, describe_claim
-from glasslog_reader.lookup import Lookup
 
 _NAME_CHARACTERS = 48
 
@@ -237,11 +236,9 @@ def _read_run(run: Run, inputs: RunInputs, base: Location | None, *, is_source: 
         later = " Steps after its last segment are not published." if journal.open_records else ""
         coverage = f"Run {quote(start.name)}: {describe_claim(start, journal.end)}.{later}"
 
-    def attest(
-        datasets: tuple[Resource, ...], parent: Resource | None, others: OtherModels, lookup: Lookup | None
-    ) -> list[Statement]:
+    def attest(datasets: tuple[Resource, ...], parent: Resource | None, others: OtherModels) -> list[Statement]:
         details = RunDetails(
-            datasets=cite_datasets(start, inputs, datasets, lookup),
+            datasets=cite_datasets(start, inputs, datasets),
             parent=parent,
             other_models=others.references,
             unnamed_models=others.unnamed,

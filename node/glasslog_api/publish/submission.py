@@ -25,6 +25,7 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog.trust.policy import Policy
 from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
+from glasslog_api.attest.cited_sources import list_indefinite, refuse_unwaived
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_artifacts.files.locations import mask_credentials
@@ -222,6 +223,20 @@ class LogSession:
         self._wait([key])
         self.await_witnesses()
         return True
+
+    def check_sources(self, pending: Sequence[PlannedAttestation], waivers: frozenset[str]) -> None:
+        """Refuse attestations whose sources have no definite author (V17).
+
+        Raises:
+            OperatingError: GATE-09; as ``Lookup.find``.
+        """
+        own = self.own
+        assert own.lookup is not None, "a session that plans a publication has opened the log"
+        faults = list_indefinite([item.encoded for item in pending], own.lookup, own.key, self._is_accepted)
+        refuse_unwaived(faults, waivers, len(pending))
+
+    def _is_accepted(self, identifier: bytes) -> bool:
+        return self._client.state(identifier.hex()) is not None
 
     def send(
         self, pending: Sequence[PlannedAttestation], *, as_is: bool, waivers: frozenset[str] = frozenset()

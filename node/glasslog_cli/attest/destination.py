@@ -192,6 +192,7 @@ def emit(
     """
     from glasslog.encoding.statement import encode_statement
     from glasslog.errors import ProtocolError
+    from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_api.attest.submission import check_citations
     from glasslog_host.entry_preview import describe_item
 
@@ -207,7 +208,7 @@ def emit(
         from glasslog_api.attest.withdrawal_targets import check_targets
 
         check_targets(statements, to.node, _read_waivers(to), to.spool)
-    check_citations(statements, to.node)
+    check_citations(statements, LookupSources(node=to.node, spool=to.spool), None if to.as_is else _read_waivers(to))
     if to.show_public:
         _show(items, to, beside or {})
         return

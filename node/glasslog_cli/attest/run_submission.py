@@ -174,7 +174,7 @@ class RunSubmitter:
         with suppress(OperatingError, ProtocolError):  # the check of the rules reports an unreadable log
             logged = find_logged_run(start.run, lookup, author)
         others = self._find_other_models(file, OwnEntries(author, lookup), logged)
-        datasets = cite_datasets(start, read_inputs(file), facts.datasets, lookup)
+        datasets = cite_datasets(start, read_inputs(file), facts.datasets)
         details = replace(facts, datasets=datasets, other_models=others.references, unnamed_models=others.unnamed)
         statement = run_statement(start, details)
         if logged is not None and _has_facts(TrainingRun.read(logged), TrainingRun.read(statement), facts):

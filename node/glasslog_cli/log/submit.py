@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.text.plurals import count_of
 from glasslog_cli.node.client import NodeClient, connect_to_submit, locate, split_location
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, NodeLocation, TokenOption, Waivers
@@ -78,6 +79,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     body, media_type = _read(file)
     if not as_is:
         _check_withdrawals(body, media_type, config or url, waivers)
+        _check_sources(body, media_type, config or url, waivers)
     if url is not None and token_file is None and resolve_publisher(url) is not None:
         _submit_as_publisher(url, _pack(body, media_type, key, waivers, as_is=as_is), wait=wait, json=json)
         return
@@ -216,6 +218,19 @@ def _check_withdrawals(body: bytes, media_type: str, node: Path | str | None, wa
     except RequestError, ProtocolError:
         return  # the pre-submission check or the node says what is malformed
     check_targets(statements, str(node), waivers, None)
+
+
+def _check_sources(body: bytes, media_type: str, node: Path | str | None, waivers: frozenset[str]) -> None:
+    """Refuse a reference whose source has no definite author, which may have been written without a log (V17)."""
+    if node is None or STATEMENT.encode() not in body:
+        return
+    from glasslog_api.attest.cited_sources import check_sources
+
+    try:
+        items = list_items(body, media_type)
+    except RequestError:
+        return  # the node says what is malformed
+    check_sources(items, str(node), waivers)
 
 
 def _is_known(node: NodeClient, key: str) -> bool:
