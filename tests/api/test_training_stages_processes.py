@@ -661,7 +661,7 @@ def test_a_run_cites_the_dataset_attestations_that_it_was_recorded_with(lab):
     save("out", weights)
     digest = {RECORDS_ROOT: "00" * 32, STATEMENT: "31" * 32}
     expected = [{"digest": digest, "annotations": {"author": "owner.example"}}]
-    assert find_run(lab.publish("out", "--dry-run"))["datasets"] == expected
+    assert find_run(lab.publish("out", "--dry-run", "--as-is"))["datasets"] == expected  # that id is not logged
     assert preview_run(lab)["datasets"] == expected
     assert preview_run(lab, "--dataset", f"{RECORDS_ROOT}:{'00' * 32}")["datasets"] == expected
 
