@@ -15,6 +15,7 @@ from glasslog_lab.client import Client
 from glasslog_lab.recorder.artifact_locations import RunInputs
 from support.command_line import run_cli
 from support.published_models import LAB, OTHER, count_entries, node_of, train
+from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
 
 pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
@@ -72,7 +73,7 @@ def test_a_base_that_a_validator_logged_first_is_cited_only_by_its_log_index(lab
     before = count_entries(labs.network, OTHER)
     with pytest.raises(glasslog.OperatingError, match=f"{LAB} .log index {original}.") as refused:
         labs.publish("tuned", lab=1, base=base.id)
-    assert refused.value.code == "GATE-09"
+    assert refused.value.code == "ATTEST-06"
     assert count_entries(labs.network, OTHER) == before
 
     labs.publish("tuned", lab=1, base=str(original))
@@ -102,7 +103,7 @@ def test_a_recorded_run_does_not_cite_the_validator_that_logged_its_dataset_firs
     )
     publish += ("--policy", labs.network.policy_path, "--yes")
 
-    assert_refused(run_cli(*publish), "several members")
+    assert_refused(run_cli(*publish), "several authors")
     succeed(
         run_cli(
             "attest", "run", "glasslog-records", "--dataset", original, "--node", node_of(labs.network, 1), "--wait"
@@ -113,6 +114,27 @@ def test_a_recorded_run_does_not_cite_the_validator_that_logged_its_dataset_firs
     assert "source-withdrawn" not in labs.objections(model, OTHER)
     withdraw(labs, original, node_of(labs.network))
     assert "source-withdrawn" in labs.objections(model, OTHER)
+
+
+def test_a_validators_later_copy_does_not_replace_a_publishers_attestation(labs, tmp_path):
+    acme = Machine.admitted(tmp_path / "acme", labs.network, labs.label)
+    acme.run("attest", "model", labs.save("base"), "--name", labs.label, "-o", "base.json")
+    acme.run("log", "submit", "base.json", "--wait")
+    log(labs, "base.json", validator_of(labs))
+    (base,) = read_statements(Path("base.json"))
+
+    with pytest.raises(glasslog.OperatingError, match="ATTEST-06 several authors"):
+        labs.publish(labs.save("tuned"), base=statement_id(base).hex())
+    refused = write_dataset(labs, "answers", "--generated-by", "base.json", "--node", node_of(labs.network))
+    assert_refused(refused, "by its log index")
+
+
+def test_a_source_in_the_spool_is_not_taken_for_a_validators_copy(labs):
+    succeed(write_dataset(labs, "raw", "-o", "raw.json", "--spool", "spool"))
+    log(labs, "raw.json", validator_of(labs))
+    derived = ("--derived-from", "raw.json", "--node", node_of(labs.network))
+    assert_refused(write_dataset(labs, "clean", *derived, "--spool", "spool"), "sent later")
+    assert f"was logged by {labs.network.validators[0].name}" in write_dataset(labs, "clean", *derived).stderr
 
 
 def test_a_source_is_sent_before_what_cites_it(labs):
@@ -126,7 +148,7 @@ def test_a_source_is_sent_before_what_cites_it(labs):
 
     before = count_entries(labs.network, LAB)
     assert_refused(write_dataset(labs, "clean", "--derived-from", "raw.json", *node), "not logged")
-    assert_refused(run_cli("log", "submit", "reversed.jsonl", *node), "not logged")
+    assert_refused(run_cli("log", "submit", "reversed.jsonl", *node), "sent later")
     with pytest.raises(glasslog.OperatingError, match="not logged"):
         glasslog.attest_dataset("clean.jsonl", source="synthetic", derived_from="raw.json", node=node[1])
     assert count_entries(labs.network, LAB) == before

@@ -24,13 +24,11 @@ from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.search_index.search_keys import Role
 from glasslog_api.attest.attestation_lookup import is_queued
-from glasslog_api.attest.publisher_references import list_places, open_own_log
+from glasslog_api.attest.publisher_references import list_copies, list_places, open_own_log
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.text_files import quote
 from glasslog_reader.lookup import Lookup
-from glasslog_reader.searching.query import Query
 
 _CITING_TYPES = {uri: kind for kind in (Model, Dataset, TrainingRun, Release) for uri in kind.type_uris()}
 
@@ -44,19 +42,28 @@ class _Citation(NamedTuple):
     reference: Resource
 
 
-def check_sources(items: Sequence[bytes], node: str, waivers: Collection[str], spool: Path | None = None) -> None:
-    """Refuse encoded statements whose sources have no definite author, before they go to a node.
+class SourceCheck(NamedTuple):
+    """The sources without a definite author, and a note on each other author whom a reference cites without a name."""
+
+    faults: list[Fault]
+    notes: list[str]
+
+
+def check_sources(items: Sequence[bytes], node: str, waivers: Collection[str], spool: Path | None = None) -> list[str]:
+    """Refuse encoded statements whose sources have no definite author, before they go to a node. Return the notes.
 
     An unreadable log stops nothing, because a spool must work while the node is down.
 
     Raises:
         OperatingError: GATE-09.
     """
-    faults = list[Fault]()
+    checked = SourceCheck([], [])
     if any(_list_citations(items)):
+        is_accepted, is_spooled = partial(is_queued, node=node, spool=None), partial(is_queued, node=None, spool=spool)
         with suppress(OperatingError, ProtocolError), open_own_log(node) as (lookup, author):
-            faults = list_indefinite(items, lookup, author, partial(is_queued, node=node, spool=spool))
-    refuse_unwaived(faults, waivers, len(items))
+            checked = examine_sources(items, lookup, author, is_accepted, is_spooled)
+    refuse_unwaived(checked.faults, waivers, len(items))
+    return checked.notes
 
 
 def refuse_unwaived(faults: Sequence[Fault], waivers: Collection[str], count: int) -> None:
@@ -67,42 +74,48 @@ def refuse_unwaived(faults: Sequence[Fault], waivers: Collection[str], count: in
             raise GateError(refused, count)
 
 
-def list_indefinite(
-    items: Sequence[bytes], lookup: Lookup, author: str, is_waiting: Callable[[bytes], bool]
-) -> list[Fault]:
-    """Return a finding for each source that nobody has logged, or that several have and the reference names none.
+def examine_sources(
+    items: Sequence[bytes],
+    lookup: Lookup,
+    author: str,
+    is_accepted: Callable[[bytes], bool],
+    is_spooled: Callable[[bytes], bool] = lambda _: False,
+) -> SourceCheck:
+    """Find out whose entry each reference would mean if the statements were logged now.
 
-    ``is_waiting`` tells whether the author has already submitted the statement with an id.
+    ``is_accepted`` tells whether the author's node has the statement with an id, and ``is_spooled`` whether it waits
+    in a spool.
     """
 
     def is_own(identifier: bytes) -> bool:
-        return is_waiting(identifier) or bool(lookup.find([identifier], author=author, subjects_only=True))
+        return is_accepted(identifier) or bool(lookup.find([identifier], author=author, subjects_only=True))
 
-    faults = list[Fault]()
+    checked, in_batch = SourceCheck([], []), {sha256(item).digest() for item in items}
     for citation in _list_citations(items):
-        doubt = _describe_doubt(citation, lookup)
-        # An author's own entry comes before any copy. A repeated submission logs nothing.
-        if doubt is None or is_own(citation.source) or is_own(citation.by):
+        source, reference = citation.source, citation.reference
+        copies = list_copies(lookup, source)
+        authors = {entry.author for entry in copies}
+        named = (reference.annotations or {}).get("author")
+        if any(entry.author == named for entry in copies) or lookup.find_envelopes([source]):
             continue
-        name = "" if citation.reference.name is None else f" of {quote(citation.reference.name)}"
-        fact = f"the cited attestation {citation.source.hex()}{name} {doubt}"
-        faults.append(Fault("GATE-09", "predicate", fact, citation.position, make_waiver("GATE-09", citation.source)))
-    return faults
-
-
-def _describe_doubt(citation: _Citation, lookup: Lookup) -> str | None:
-    """Return why a reference does not select one member's entry or one envelope; None if it does."""
-    query = Query(frozenset([citation.source]), frozenset([Role.ID]))
-    entries = list(lookup.read_earliest(query, lookup.size))
-    authors = {entry.author for entry in entries}
-    named = (citation.reference.annotations or {}).get("author")
-    if isinstance(named, str) and named in authors:
-        return None
-    if len(authors) > 1:
-        return f"was logged by several members: {list_places(entries)}"
-    if authors or lookup.find_envelopes([citation.source]):
-        return None
-    return "is not logged, so whoever logs it first would count as its author"
+        # An author's own entry comes before any copy. A repeated submission logs nothing.
+        if is_own(source) or is_own(citation.by):
+            continue
+        called = f"the cited attestation {source.hex()}"
+        if reference.name is not None:
+            called += f" of {quote(reference.name)}"
+        if source in in_batch or is_spooled(source):
+            doubt = "would be sent later, so whoever logs a copy first would count as its author"
+        elif not authors:
+            doubt = "is not logged, so whoever logs it first would count as its author"
+        elif len(authors) > 1:
+            doubt = f"was logged by several authors: {list_places(copies)}"
+        else:
+            checked.notes.append(f"note: {called} was logged by {list_places(copies)}, who can withdraw it")
+            continue
+        waiver = make_waiver("GATE-09", source)
+        checked.faults.append(Fault("GATE-09", "predicate", f"{called} {doubt}", citation.position, waiver))
+    return checked
 
 
 def _list_citations(items: Sequence[bytes]) -> Iterator[_Citation]:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from glasslog.claims.index.typed_attestation import digest_of, list_mentions, read_entry
-from glasslog.encoding.statement import Statement
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay
@@ -88,6 +88,13 @@ def find_relayed(log: str, policy: Path | None, identifier: bytes, node: str | N
         cause = entry.rejection or f"its publisher disowned it at log index {entry.disowned_at}"
         refuse("ATTEST-05", f"the envelope at log index {entry.index} does not count: {cause}")
     return None if entry is None else read_entry(entry.leaf)[2]
+
+
+def list_copies(lookup: Lookup, identifier: bytes) -> list[Entry]:
+    """Return the entries of all members, and of the first publishers, whose own statement has this ID."""
+    query = Query(frozenset([identifier]), frozenset([Role.ID]))
+    found = [*lookup.read_earliest(query, lookup.size), *lookup.sample_publishers(query)[0]]
+    return [entry for entry in found if entry.id == identifier and entry.type != ENVELOPE_TYPE]
 
 
 def list_places(entries: Sequence[Entry]) -> str:
@@ -181,12 +188,11 @@ def add_id(reference: Resource, identifier: bytes) -> Resource:
 
 
 def add_author(reference: Resource, author: str, lookup: Lookup) -> Resource:
-    """Return a reference that names whose entry it means, if several members have logged its ID (Q6)."""
+    """Return a reference that names whose entry it means, if several authors have logged its ID (Q6)."""
     identifier = digest_of(reference, STATEMENT)
     if identifier is None or sponsor_of(author) is not None:  # an envelope's ID already selects its publisher
         return reference
-    entries = lookup.read_earliest(Query(frozenset([identifier]), frozenset([Role.ID])), lookup.size)
-    if all(entry.author == author for entry in entries):
+    if all(entry.author == author for entry in list_copies(lookup, identifier)):
         return reference
     return replace(reference, annotations={**(reference.annotations or {}), "author": author})
 

@@ -144,7 +144,7 @@ def _check_against_log(
 
 
 def check_citations(statements: Sequence[Statement], places: LookupSources, waivers: Collection[str] | None) -> None:
-    """Check whose attestations the references mean, before they go to a node (PB10, V17).
+    """Check and tell whose attestations the references mean, before they go to a node (PB10, V17).
 
     Without ``waivers``, as with ``--as-is``, only the references to publishers' attestations are checked.
 
@@ -158,7 +158,8 @@ def check_citations(statements: Sequence[Statement], places: LookupSources, waiv
 
     check_references(statements, places.node)
     if waivers is not None:
-        check_sources([*map(encode_statement, statements)], places.node, waivers, places.spool)
+        for note in check_sources([*map(encode_statement, statements)], places.node, waivers, places.spool):
+            places.on_note(note)
 
 
 def _describe(problem: Problem, size: int | None, statements: Sequence[Statement], node: str | None) -> str:

@@ -19,7 +19,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import is_id
-from glasslog_api.attest.publisher_references import add_id, find_by_id
+from glasslog_api.attest.publisher_references import add_id, find_by_id, list_copies, list_places
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.provenance import Provenance
 from glasslog_api.verify.search.proof_file import proof_name, read_proof
@@ -62,14 +62,14 @@ def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
     """Return the model attestation with this log index or id; None if there is none.
 
     Raises:
-        OperatingError: PUBLISH-01, it is of another type or no longer counts; CLIENT-03, there is no log; as
-            ``find_by_id``.
+        OperatingError: PUBLISH-01, it is of another type or no longer counts; CLIENT-03, there is no log;
+            ATTEST-06, several authors have logged the id.
     """
     lookup = _require_log(own)
     if is_log_index(word):
         entry = lookup.entry(int(word)) if int(word) < lookup.size else None
     else:
-        entry = find_by_id(lookup, bytes.fromhex(word), own.publisher)
+        entry = _find_definite(bytes.fromhex(word), own)
     claims = open_claims(lookup).with_publishers
     cited = None if entry is None else claims.at(entry.index)
     if cited is None or cited.predicate is None:
@@ -83,6 +83,19 @@ def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
         fact = f"{model.author} disowned the attestation at log index {model.index}, or withdrew it as an error"
         refuse("PUBLISH-01", fact, "cite another one, or give the model's weights instead")
     return model
+
+
+def _find_definite(identifier: bytes, own: OwnEntries) -> Entry | None:
+    """Return the user's own entry of an id, or else its only author's. Any of several may be a copy (V17)."""
+    lookup = _require_log(own)
+    for entry in own.find([identifier]):
+        if entry.id == identifier:
+            return entry
+    copies = list_copies(lookup, identifier)
+    if len({entry.author for entry in copies}) > 1:
+        fact = f"several authors have logged attestation {identifier.hex()}: {list_places(copies)}"
+        refuse("ATTEST-06", fact, "give the log index of the one that you mean")
+    return find_by_id(lookup, identifier, own.publisher)
 
 
 def _refuse_other_type(word: str, cited: Claim[Predicate], lookup: Lookup) -> NoReturn:

@@ -181,10 +181,7 @@ class ModelCiter:
             refuse("PUBLISH-01", f"{word} is neither a file nor a logged attestation of a model", step)
         root = logged.digest(TENSORS)
         reference = Resource(name=logged.predicate.name, digest=None if root is None else {TENSORS: root})
-        if is_id(word):  # unlike a log index, an id does not tell whose entry is meant
-            reference = add_id(reference, choose_id(logged, self.own.author))
-        else:
-            reference = self._add_attestation(reference, logged)
+        reference = self._add_attestation(reference, logged)
         return Citation(word, reference, reference, _name_attestation(logged))
 
     def _hash(self, location: Location) -> bytes:

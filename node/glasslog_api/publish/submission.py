@@ -25,7 +25,7 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog.trust.policy import Policy
 from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
-from glasslog_api.attest.cited_sources import list_indefinite, refuse_unwaived
+from glasslog_api.attest.cited_sources import examine_sources, refuse_unwaived
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_artifacts.files.locations import mask_credentials
@@ -232,8 +232,8 @@ class LogSession:
         """
         own = self.own
         assert own.lookup is not None, "a session that plans a publication has opened the log"
-        faults = list_indefinite([item.encoded for item in pending], own.lookup, own.key, self._is_accepted)
-        refuse_unwaived(faults, waivers, len(pending))
+        checked = examine_sources([item.encoded for item in pending], own.lookup, own.key, self._is_accepted)
+        refuse_unwaived(checked.faults, waivers, len(pending))
 
     def _is_accepted(self, identifier: bytes) -> bool:
         return self._client.state(identifier.hex()) is not None

@@ -208,7 +208,8 @@ def emit(
         from glasslog_api.attest.withdrawal_targets import check_targets
 
         check_targets(statements, to.node, _read_waivers(to), to.spool)
-    check_citations(statements, LookupSources(node=to.node, spool=to.spool), None if to.as_is else _read_waivers(to))
+    places = LookupSources(node=to.node, spool=to.spool, on_note=print_error)
+    check_citations(statements, places, None if to.as_is else _read_waivers(to))
     if to.show_public:
         _show(items, to, beside or {})
         return

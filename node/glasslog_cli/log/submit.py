@@ -230,7 +230,8 @@ def _check_sources(body: bytes, media_type: str, node: Path | str | None, waiver
         items = list_items(body, media_type)
     except RequestError:
         return  # the node says what is malformed
-    check_sources(items, str(node), waivers)
+    for note in check_sources(items, str(node), waivers):
+        print_error(note)
 
 
 def _is_known(node: NodeClient, key: str) -> bool:

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 CHECKPOINT_KEYS = (Purpose.LOG, Purpose.COSIGN_ED25519, Purpose.COSIGN_MLDSA44)
 MLDSA_FILE_COST = (
-    "readers count either cosignature, so whoever copies that file can cosign as this validator, though not sign "
-    "with its log key"
+    "glasslog needs both cosignatures, so a copy of that file is not enough to cosign as this validator, but its "
+    "protection against quantum computers rests on the file"
 )
 
 

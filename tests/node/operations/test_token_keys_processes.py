@@ -61,7 +61,7 @@ def check_only_token_has_keys(config):
         assert (files, "no file has a key that readers trust" in " ".join(said.split())) == ([], True), said
     else:
         assert files == ["cosign-mldsa44.key"]
-        assert "whoever copies that file can cosign as this validator" in " ".join(said.split()), said
+        assert "a copy of that file is not enough to cosign as this validator" in " ".join(said.split()), said
 
 
 def test_a_single_operator_starts_in_a_token_and_rotates_within_it_and_out_of_it(tmp_path, uri):
