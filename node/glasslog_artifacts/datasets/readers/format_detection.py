@@ -31,7 +31,6 @@ from glasslog_artifacts.datasets.readers.file_roles import (
 from glasslog_artifacts.datasets.readers.json_reader import has_json_records, holds_values
 from glasslog_artifacts.datasets.readers.magic_bytes import detect_container, identify_format, is_text
 from glasslog_artifacts.datasets.readers.source_files import (
-    SHORT_TARS,
     ByteStream,
     Opener,
     SourceFile,
@@ -104,7 +103,7 @@ def plan_v1(sources: Sequence[SourceFile], form: RecordFormat, *, described: boo
         if all(own is None for _, own in found):
             refuse("DATA-13", f"none of the {len(sources)} files ends in {' or '.join(suffixes)}")
         return found
-    if form == "files" or not may_hold_rows(sources):
+    if form == "files":
         return [(source, "files") for source in sources]
     found = [(source, _BY_SUFFIX_V1.get(_find_suffix_v1(source.name))) for source in sources]
     others = [source for source, own in found if own is None]
@@ -113,12 +112,6 @@ def plan_v1(sources: Sequence[SourceFile], form: RecordFormat, *, described: boo
     if others and not described:
         refuse("DATA-13", f"{quote(others[0].name)} is not in a record format, but other files are")
     return found
-
-
-def may_hold_rows(sources: Sequence[SourceFile]) -> bool:
-    """Return whether any file name suggests rows, samples or an archive, under any ``--reading`` version."""
-    names = "\n".join([source.name for source in sources]).lower()
-    return any(suffix in names for suffix in (*BY_SUFFIX, *SHORT_TARS, ".zip"))
 
 
 def find_compression_v1(name: str) -> str:
@@ -281,14 +274,9 @@ class _Planner:
 
     def _detect_by_names(self, data: Sequence[SourceFile]) -> Forms:
         """Return the formats that file names indicate; JSON files are judged by their content."""
-        forms: Forms = dict.fromkeys([source.name for source in data])
-        if may_hold_rows(data):
-            for file in data:
-                forms[file.name] = (
-                    self._look_into(file) if _is_zip(file.name) else BY_SUFFIX.get(find_suffix(file.name))
-                )
-        elif len(data) > 1 and self._find_suffix(data[0]) != ".json":
-            return forms
+        forms = Forms()
+        for file in data:
+            forms[file.name] = self._look_into(file) if _is_zip(file.name) else BY_SUFFIX.get(find_suffix(file.name))
         if self._is_described and any(forms.values()):
             return forms
         has_rows = not _WHOLE.issuperset(forms.values())

@@ -14,9 +14,9 @@ from glasslog_artifacts.datasets.chunks import DigestOptions, ParsedChunk
 from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution import scheduler
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
-from glasslog_artifacts.datasets.readers import format_detection, tar
+from glasslog_artifacts.datasets.readers import tar
 from glasslog_artifacts.datasets.readers.content_kinds import classify_file
-from glasslog_artifacts.datasets.readers.source_files import ByteStream, list_sources
+from glasslog_artifacts.datasets.readers.source_files import ByteStream
 from glasslog_artifacts.datasets.readers.whole_files import FilesChunk, SamplesChunk
 from glasslog_artifacts.datasets.record_digests import gather_records, read_bytes
 from glasslog_artifacts.files.file_listing import SMALL_BYTES
@@ -129,29 +129,6 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
     assert str(together).startswith("DATA-22") == (last == POINTER)
     monkeypatch.setattr(scheduler, "read_small_record", lambda _: None)
     assert measure() == together
-
-
-@pytest.mark.parametrize(
-    "names", ["a.txt b.png", "a.json b.json", "a.png b.json", "a.txt", "a.TGZ b.txt", "a.JSONL.gz b.py", "a.csv/b c"]
-)
-def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str
-) -> None:
-    for name in [*names.split(), ".DS_Store"]:
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        (tmp_path / name).write_text('{"a": 1}\n{"a": 2}\n')
-
-    def plan(reading: int) -> object:
-        try:
-            return format_detection.plan(
-                list_sources(tmp_path), ReadOptions(reading=reading), None, notes := ReaderNotes()
-            ), notes.lines()
-        except OperatingError as error:
-            return str(error)
-
-    quick = plan(1), plan(2)
-    monkeypatch.setattr(format_detection, "may_hold_rows", lambda _: True)
-    assert (plan(1), plan(2)) == quick
 
 
 @pytest.mark.parametrize("text", ["▁the cat", "the Ġcat", "the kit@@ ten", "the kit ##ten", "the cat sat .\n"])
