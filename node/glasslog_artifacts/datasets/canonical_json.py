@@ -12,19 +12,21 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import batched, chain, groupby, islice, repeat
+from itertools import batched, chain, islice, repeat
+from operator import add
 from types import NoneType
-from typing import Any, NamedTuple
+from typing import Any
 
 from glasslog_artifacts.datasets.json_scalars import Compose, Json, TextColumn, add_quotes, write_numbers
 
 _EMPTY_BYTES = 2  # in normal form, exactly "", [] and {} are this short
+_LEVEL_VALUES = 1 << 18  # written at once; each takes far more memory as a Python object than as JSON
 
-type _Columns = dict[str, tuple[bytes, ...]]  # the written values of some objects, by field name
-type Outline = tuple[tuple[str, ...], tuple[type, ...]]  # an object's sorted field names, and the types of their values
+type _Names = tuple[str, ...]  # an object's field names
+type Outline = tuple[_Names, tuple[type, ...]]  # an object's names in canonical order, and the types of their values
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,36 +51,28 @@ class JsonColumn:
         self.values = values
 
     @cached_property
-    def _levels(self) -> list[_Level]:
-        levels = [_Level(self.values)]
-        while levels[-1].contained:
-            levels.append(_Level(levels[-1].contained))
-        return levels
+    def _level(self) -> _Level:
+        return _Level(self.values)
 
     def write(self, *, bare_texts: bool = False) -> list[bytes]:
         """Return the canonical JSON of each value. With ``bare_texts``, a value that is a text is only its UTF-8."""
-        contained = list[bytes]()
-        for level in reversed(self._levels[1:]):
-            contained = level.write(contained, bare_texts=False)
-        return self._levels[0].write(contained, bare_texts=bare_texts)
+        return self._level.write(bare_texts=bare_texts)
 
     def write_normal(self, compose: Compose) -> list[bytes]:
         """Return the canonical JSON of each value's normal form."""
-        contained = list[bytes]()
-        for level in reversed(self._levels):
-            contained = level.write_normal(contained, compose)
-        return contained
+        return self._level.write_normal(compose)
 
     @cached_property
     def outlines(self) -> set[Outline]:
         """The outlines of the values that are objects."""
-        level = self._levels[0]
-        types = map(type, islice(level.contained, sum(level.lengths), None))
-        return {(group.names, row) for group in level.groups for row in set(_take_rows(types, group))}
+        level = self._level
+        types = map(type, islice(level.contained, sum(level.list_lengths), None))
+        rows = map(tuple, _split(types, level.object_lengths))
+        return set(zip(level.object_names, rows, strict=True))
 
     def list_types(self) -> set[type]:
         """Return the types of the values."""
-        return {kind for kind, _ in self._levels[0].runs}
+        return set(self._level.types)
 
 
 def write(value: Json) -> bytes:
@@ -97,55 +91,52 @@ def rank_name(name: str) -> bytes:
     return name.encode("utf-16-be", "surrogatepass")
 
 
-class _Group(NamedTuple):
-    """The objects of a level that have the same fields: their names in canonical order, and the objects' indexes."""
-
-    names: tuple[str, ...]
-    places: Sequence[int]
-
-
 class _Level:
-    """The values at one depth of a column, grouped by type.
+    """The values at one depth of a column, grouped by type; ``types`` gives their order.
 
-    ``runs`` gives their order, as types and counts. ``contained`` are the values of the next level: first the items of
-    all lists, whose ``lengths`` are kept, and then the values of each of the ``groups`` of objects, field by field.
+    ``contained`` are the values of the next level: first the items of all lists, and then the values of all objects,
+    in the order of their ``object_names``.
     """
 
     def __init__(self, values: Sequence[Json] | Table) -> None:
         self._by_type = defaultdict[type, list[Any]](list)
-        self.runs = list[tuple[type, int]]()
-        self.groups = list[_Group]()
-        self.lengths = list[int]()
-        self.contained = list[Json]()
-        if not isinstance(values, Table):
-            self._take_apart(values)
-        elif values.size:
-            self.runs.append((dict, values.size))
-            names = tuple(sorted(values.columns, key=rank_name))
-            self.groups.append(_Group(names, range(values.size)))
-            for name in names:
-                self.contained += values.columns[name]
+        self.types: list[type]
+        self.list_lengths = list[int]()
+        self.object_names: list[_Names]
+        self.contained: list[Json]
+        self._distinct_names: list[str]
+        if isinstance(values, Table):
+            self._take_table_apart(values)
+        else:
+            self._group_by_type(values)
+            self._take_apart(self._by_type[list], self._by_type[dict])
+        self.object_lengths = list(map(len, self.object_names))
 
-    def _take_apart(self, values: Sequence[Json]) -> None:
-        for kind, run in groupby(values, type):
-            same_type = self._by_type[kind]
-            before = len(same_type)
-            same_type += run
-            self.runs.append((kind, len(same_type) - before))
-        self.lengths += map(len, self._by_type[list])
-        self.contained += chain.from_iterable(self._by_type[list])
-        objects = self._by_type[dict]
-        places_by_names = defaultdict[tuple[str, ...], list[int]](list)
-        start = 0
-        for given_names, run in groupby(objects, tuple):
-            end = start + len(list(run))
-            places_by_names[given_names] += range(start, end)
-            start = end
-        for given_names, places in places_by_names.items():
-            names = tuple(sorted(given_names, key=rank_name))
-            self.groups.append(_Group(names, places))
-            alike = [objects[at] for at in places]
-            self.contained += [one[name] for name in names for one in alike]
+    def _take_table_apart(self, table: Table) -> None:
+        self.types = [dict] * table.size
+        self._distinct_names = sorted(table.columns, key=rank_name)
+        self.object_names = [tuple(self._distinct_names)] * table.size
+        columns = [table.columns[name] for name in self._distinct_names]
+        self.contained = list(chain.from_iterable(zip(*columns, strict=True)))
+
+    def _group_by_type(self, values: Sequence[Json]) -> None:
+        self.types = list(map(type, values))
+        groups = self._by_type
+        for kind, value in zip(self.types, values, strict=True):
+            groups[kind].append(value)
+
+    def _take_apart(self, lists: Sequence[list[Json]], objects: Sequence[dict[str, Json]]) -> None:
+        self.list_lengths += map(len, lists)
+        self.contained = list(chain.from_iterable(lists))
+
+        # Most objects repeat the names of another, so each sequence of names is sorted only once.
+        given = list(map(tuple, objects))
+        distinct = set(given)
+        self._distinct_names = sorted(set(chain.from_iterable(distinct)), key=rank_name)
+        rank = {name: at for at, name in enumerate(self._distinct_names)}.__getitem__
+        in_order = {names: tuple(sorted(names, key=rank)) for names in distinct}
+        self.object_names = list(map(in_order.__getitem__, given))
+        self.contained += [one[name] for one, names in zip(objects, self.object_names, strict=True) for name in names]
 
     @cached_property
     def _texts(self) -> TextColumn:
@@ -161,112 +152,110 @@ class _Level:
         }
 
     @cached_property
-    def _names(self) -> list[str]:
-        """The distinct field names of all objects."""
-        return list(set(chain.from_iterable(group.names for group in self.groups)))
+    def _names(self) -> _FieldNames:
+        return _FieldNames(self._distinct_names)
 
-    def write(self, contained: list[bytes], *, bare_texts: bool) -> list[bytes]:
-        """Return the canonical JSON of each value, given that of the contained values."""
+    @cached_property
+    def _next(self) -> _Level:
+        return _Level(self.contained)
+
+    def write(self, *, bare_texts: bool = False) -> list[bytes]:
+        """Return the canonical JSON of each value."""
         written: dict[type, Iterable[bytes]] = {**self._scalars, NoneType: repeat(b"null")}
         written[str] = self._texts.encoded if bare_texts else self._texts.write()
-        inner = iter(contained)
-        written[list] = self._write_lists(inner)
-        if self.groups:
-            written[dict] = self._write_objects(_ObjectWriter(self._names), inner)
+        inner = self._write_contained(_Level.write)
+        written[list] = _enclose(b"[%b]", inner, self.list_lengths)
+        if self.object_names:
+            prefixes = map(self._names.prefixes.__getitem__, chain.from_iterable(self.object_names))
+            written[dict] = _enclose(b"{%b}", map(add, prefixes, inner, strict=True), self.object_lengths)
         return self._interleave(written)
 
-    def write_normal(self, contained: list[bytes], compose: Compose) -> list[bytes]:
-        """Return the normal form of each value, given that of the contained values."""
+    def write_normal(self, compose: Compose) -> list[bytes]:
+        """Return the normal form of each value."""
         written: dict[type, Iterable[bytes]] = {kind: add_quotes(texts) for kind, texts in self._scalars.items()}
         written[NoneType] = repeat(b'""')
         written[str] = self._texts.write_normal(compose)
-        inner = iter(contained)
-        written[list] = self._write_lists(inner)
-        if self.groups:
-            written[dict] = self._write_objects(_NormalObjectWriter(self._names, compose), inner)
+        inner = self._write_contained(lambda level: level.write_normal(compose))
+        written[list] = _enclose(b"[%b]", inner, self.list_lengths)
+        if self.object_names:
+            written[dict] = self._write_normal_objects(inner, compose)
         return self._interleave(written)
 
-    def _write_lists(self, inner: Iterator[bytes]) -> list[bytes]:
-        return [b"[%b]" % b",".join(islice(inner, length)) for length in self.lengths]
+    def _write_contained(self, write_level: Callable[[_Level], list[bytes]]) -> Iterator[bytes]:
+        """Write the next level. A large one is written in parts, which are not kept for the other form."""
+        if len(self.contained) > _LEVEL_VALUES:
+            parts = map(_Level, batched(self.contained, _LEVEL_VALUES // 4, strict=False))
+            return chain.from_iterable(map(write_level, parts))
+        return iter(write_level(self._next) if self.contained else ())
 
-    def _write_objects(self, writer: _ObjectWriter | _NormalObjectWriter, inner: Iterator[bytes]) -> list[bytes]:
-        if len(self.groups) == 1:
-            return writer.write(self.groups[0], inner)
-        objects = [b""] * len(self._by_type[dict])
-        for group in self.groups:
-            for at, text in zip(group.places, writer.write(group, inner), strict=True):
-                objects[at] = text
-        return objects
+    def _write_normal_objects(self, inner: Iterator[bytes], compose: Compose) -> list[bytes]:
+        """Return the objects without their empty fields, and with normal names where those stay distinct."""
+        prefixes = self._names.prefixes
+        named: Iterator[tuple[str, bytes]] = zip(chain.from_iterable(self.object_names), inner, strict=True)
+        if normal_names := self._names.find_changes(compose):
+            prefixes = prefixes | _FieldNames(list(normal_names.values())).prefixes
+            objects = _split(named, self.object_lengths)
+            named = chain.from_iterable(map(_Renamer(normal_names).rename, objects))
+        fields = (prefixes[name] + value if len(value) > _EMPTY_BYTES else b"" for name, value in named)
+        return [b"{%b}" % b",".join(filter(None, own)) for own in _split(fields, self.object_lengths)]
 
     def _interleave(self, written: Mapping[type, Iterable[bytes]]) -> list[bytes]:
         """Put the written values of all types back into the order of the level."""
         remaining = {kind: iter(texts) for kind, texts in written.items()}
-        ordered = list[bytes]()
-        for kind, length in self.runs:
-            ordered += islice(remaining[kind], length)
-        return ordered
+        return list(map(next, map(remaining.__getitem__, self.types)))
 
 
-class _ObjectWriter:
-    """A writer of objects in canonical form, whose fields have any of ``names``."""
+class _FieldNames:
+    """Some field names. ``prefixes`` has what is written before the value of each."""
 
     def __init__(self, names: list[str]) -> None:
-        quoted = TextColumn(names).write()
-        self._templates = {name: text.replace(b"%", b"%%") + b":%b" for name, text in zip(names, quoted, strict=True)}
+        self._names = names
+        self._column = TextColumn(names)
+        self._quoted = self._column.write()
+        self.prefixes = {name: text + b":" for name, text in zip(names, self._quoted, strict=True)}
 
-    def write(self, group: _Group, inner: Iterator[bytes]) -> list[bytes]:
-        """Return the objects of a group, whose written values are the next of ``inner``."""
-        template = b"{%b}" % b",".join([self._templates[name] for name in group.names])
-        return [template % row for row in _take_rows(inner, group)]
-
-
-class _NormalObjectWriter:
-    """A writer of objects in normal form: without empty fields, and with normalised names if those stay distinct."""
-
-    def __init__(self, names: list[str], compose: Compose) -> None:
-        listed = b"[%b]" % b",".join(TextColumn(names).write_normal(compose))
-        normal_names: list[str] = json.loads(listed.decode())
-        self._renamed = {name: normal for name, normal in zip(names, normal_names, strict=True) if name != normal}
-        all_names = [*names, *self._renamed.values()]
-        quoted = TextColumn(all_names).write()
-        self._prefixes = {name: b",%b:" % text for name, text in zip(all_names, quoted, strict=True)}
-
-    def write(self, group: _Group, inner: Iterator[bytes]) -> list[bytes]:
-        """Return the objects of a group, whose written values are the next of ``inner``."""
-        size = len(group.places)
-        columns = dict(zip(group.names, batched(inner, size, strict=True), strict=False))
-        if (renamed := self._rename(columns)) is not None:
-            return self._join(renamed, size)
-        # Two names have the same normal form, so the outcome depends on which fields each object keeps.
-        objects = list[bytes]()
-        for at in range(size):
-            kept = {name: column[at : at + 1] for name, column in columns.items() if len(column[at]) > _EMPTY_BYTES}
-            objects += self._join(self._rename(kept) or kept, 1)
-        return objects
-
-    def _rename(self, columns: _Columns) -> _Columns | None:
-        """Return the columns under their normal names, in canonical order; None if these names are not distinct."""
-        if self._renamed.keys().isdisjoint(columns):
-            return columns
-        renamed = {self._renamed.get(name, name): column for name, column in columns.items()}
-        if len(renamed) < len(columns):
-            return None
-        return {name: renamed[name] for name in sorted(renamed, key=rank_name)}
-
-    def _join(self, columns: _Columns, size: int) -> list[bytes]:
-        if not columns:
-            return [b"{}"] * size
-        fields = list[list[bytes]]()
-        for name, column in columns.items():
-            prefix = self._prefixes[name]
-            fields.append([prefix + value if len(value) > _EMPTY_BYTES else b"" for value in column])
-        return [b"{%b}" % b"".join(row)[1:] for row in zip(*fields, strict=True)]  # the first field needs no comma
+    def find_changes(self, compose: Compose) -> dict[str, str]:
+        """Return the normal form of each name that is not in normal form."""
+        forms = zip(self._names, self._quoted, self._column.write_normal(compose), strict=True)
+        return {name: json.loads(normal.decode()) for name, given, normal in forms if normal != given}
 
 
-def _take_rows[T](values: Iterator[T], group: _Group) -> Iterator[tuple[T, ...]]:
-    """Take a group's values, which come field by field, and return them object by object."""
-    size = len(group.places)
-    if not group.names:
-        return repeat((), size)
-    columns = islice(batched(values, size, strict=True), len(group.names))
-    return zip(*columns, strict=True)
+class _Renamer:
+    """A renamer of objects' fields, given the normal form of each name that changes."""
+
+    def __init__(self, normal_names: Mapping[str, str]) -> None:
+        self._normal_names = normal_names
+        self._orders = dict[_Names, list[tuple[str, str]]]()
+
+    def rename(self, fields: Iterable[tuple[str, bytes]]) -> list[tuple[str, bytes]]:
+        """Return as many fields, in canonical order. Empty ones come last, because their names do not count."""
+        given = list(fields)
+        kept = {name: value for name, value in given if len(value) > _EMPTY_BYTES}
+        names = tuple(kept)
+        if names not in self._orders:
+            self._orders[names] = self._order(names)
+        renamed = [(normal, kept[name]) for normal, name in self._orders[names]]
+        return renamed + [("", b"")] * (len(given) - len(kept))
+
+    def _order(self, names: _Names) -> list[tuple[str, str]]:
+        """Return the pairs of new and old name, in canonical order. No name changes if two would become equal."""
+        by_normal = {self._normal_names.get(name, name): name for name in names}
+        if len(by_normal) < len(names):
+            return [(name, name) for name in names]
+        return [(normal, by_normal[normal]) for normal in sorted(by_normal, key=rank_name)]
+
+
+def _split[T](values: Iterator[T], lengths: Iterable[int]) -> Iterator[Iterator[T]]:
+    """Split values into parts of these lengths. Each part must be used up before the next."""
+    return map(islice, repeat(values), lengths)
+
+
+def _enclose(brackets: bytes, members: Iterator[bytes], lengths: Sequence[int]) -> list[bytes]:
+    """Return the lists or objects of these lengths, whose written items or fields are the next of ``members``."""
+    join = b",".join if max(lengths, default=0) <= _LEVEL_VALUES else _join_many
+    return [brackets % join(own) for own in _split(members, lengths)]
+
+
+def _join_many(members: Iterable[bytes]) -> bytes:
+    """Join members with commas, in parts, because ``bytes.join`` needs about 100 bytes for each."""
+    return b",".join(map(b",".join, batched(members, _LEVEL_VALUES // 4, strict=False)))

@@ -32,12 +32,12 @@ type RecordShape = tuple[str, Members]  # a record's kind and fields
 def _members(value: Meaning) -> Members:
     if not isinstance(value, dict):
         return None
-    return _describe_fields(value, map(type, value.values()))
+    names = sorted(value, key=rank_name)
+    return _describe_fields(names, [type(value[name]) for name in names])
 
 
 def _describe_fields(names: Iterable[str], types: Iterable[type]) -> Members:
-    fields = [(name, _WORDS[kind]) for name, kind in zip(names, types, strict=True)]
-    return tuple(sorted(fields, key=lambda field: rank_name(field[0])))
+    return tuple(zip(names, map(_WORDS.__getitem__, types), strict=True))
 
 
 def _shape(record: Record) -> RecordShape:

@@ -12,7 +12,7 @@ from unicodedata import combining, decomposition, normalize
 import pytest
 
 from glasslog.records.unicode import compose
-from glasslog_artifacts.datasets import json_scalars
+from glasslog_artifacts.datasets import canonical_json, json_scalars
 from glasslog_artifacts.datasets.canonical_json import JsonColumn, Table, write
 from glasslog_artifacts.datasets.json_parsing import parse
 from glasslog_artifacts.datasets.json_scalars import JsonError
@@ -35,6 +35,12 @@ def test_columns_of_any_values_are_written_as_the_oracle_writes_each(seed: int, 
     values = map(parse, draw_valid_lines(Random(f"{seed} {size}")))
     for _ in range(300 // size):
         compare(list(islice(values, size)))
+
+
+def test_large_levels_are_written_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(canonical_json, "_LEVEL_VALUES", 8)
+    values = list(map(parse, islice(draw_valid_lines(Random(1)), 100)))
+    compare([*values, values, {f" {at}": value for at, value in enumerate(values)}])
 
 
 @pytest.mark.parametrize("seed", SEEDS)

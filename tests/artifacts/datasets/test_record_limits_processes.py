@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import gzip
 import subprocess
 import sys
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 
 from support.waiting import PATIENCE
@@ -81,21 +84,96 @@ def _repeat_text(arrow: Any, count: int, size: int) -> Any:
     return arrow.DictionaryArray.from_arrays(arrow.array([0] * count, arrow.int8()), ["a" * size])
 
 
-@pytest.mark.parametrize(
-    ("make", "expected"),
-    [
-        (lambda arrow: _make_list(arrow, arrow.nulls(2_000_000_000)), "DATA-16"),
-        (lambda arrow: _make_list(arrow, arrow.repeat(True, 8_000_000)), "DATA-16"),
-        (lambda arrow: _make_list(arrow, _repeat_text(arrow, 100_000, 1 << 20)), "DATA-16"),
-        (lambda arrow: _repeat_text(arrow, 400, 1 << 20), "400"),
-    ],
-    ids=["nulls", "flags", "texts in a row", "texts in a batch"],
-)
-def test_arrow_values_are_measured_before_they_expand(make: Any, expected: str, tmp_path: Path) -> None:
+def _repeat_in_run(arrow: Any, count: int, value: Any) -> Any:
+    return arrow.RunEndEncodedArray.from_arrays([count], [value])
+
+
+def _repeat_list(arrow: Any, count: int, size: int) -> Any:
+    return arrow.ListViewArray.from_arrays([0] * count, [size] * count, arrow.repeat(0, size))
+
+
+def _repeat_entry(arrow: Any, count: int, entry: Any) -> Any:
+    return arrow.DictionaryArray.from_arrays(np.zeros(count, np.int8), entry)
+
+
+def _make_map(arrow: Any, count: int, key: str) -> Any:
+    maps = arrow.array([[(key, 1)]], arrow.map_(arrow.string(), arrow.int8()))
+    return arrow.ListViewArray.from_arrays([0] * count, [1] * count, maps)
+
+
+_MIB = "a" * (1 << 20)
+# A column and its outcome. Each takes gigabytes, or minutes, if it is decoded before it is measured.
+ARROW: dict[str, tuple[Callable[[Any], Any], str]] = {
+    "nulls": (lambda arrow: _make_list(arrow, arrow.nulls(2_000_000_000)), "DATA-16"),
+    "flags": (lambda arrow: _make_list(arrow, arrow.repeat(True, 8_000_000)), "DATA-16"),
+    "numbers": (lambda arrow: _make_list(arrow, arrow.array(np.full(5_000_000, 0.123456))), "DATA-16"),
+    "texts in a row": (lambda arrow: _make_list(arrow, _repeat_text(arrow, 100_000, 1 << 20)), "DATA-16"),
+    "texts in a batch": (lambda arrow: _repeat_text(arrow, 150, 1 << 20), "150"),
+    "run in a row": (lambda arrow: _make_list(arrow, _repeat_in_run(arrow, 1_500, _MIB)), "DATA-16"),
+    "run in a batch": (lambda arrow: _repeat_in_run(arrow, 150, _MIB), "150"),
+    "run of rows": (lambda arrow: _repeat_in_run(arrow, 2_000_000_000, 1), "DATA-21"),
+    "views": (lambda arrow: _make_list(arrow, _repeat_list(arrow, 5_000, 100_000)), "DATA-16"),
+    "entries": (lambda arrow: _make_list(arrow, _repeat_entry(arrow, 5_000, arrow.array([[_MIB]]))), "DATA-16"),
+    "keys": (lambda arrow: _make_list(arrow, _make_map(arrow, 5_000, _MIB)), "DATA-16"),
+    "names": (lambda arrow: _make_list(arrow, arrow.StructArray.from_arrays([arrow.nulls(5_000)], [_MIB])), "DATA-16"),
+    "zeros": (lambda arrow: arrow.array(np.zeros(50_000_000, np.int64)), "DATA-21"),
+}
+
+
+@pytest.mark.parametrize("name", ARROW)
+def test_arrow_values_are_measured_before_they_expand(name: str, tmp_path: Path) -> None:
     arrow = pytest.importorskip("pyarrow")
+    make, expected = ARROW[name]
     batch = arrow.record_batch({"a": make(arrow)})
-    with arrow.ipc.new_file(str(tmp_path / "a.arrow"), batch.schema) as file:
+    options = arrow.ipc.IpcWriteOptions(compression="zstd" if name == "zeros" else None)
+    with arrow.ipc.new_file(str(tmp_path / "a.arrow"), batch.schema, options=options) as file:
         file.write(batch)
     outcome, peak = measure(tmp_path / "a.arrow")
     assert outcome == expected
     assert peak < 300
+
+
+PARQUET: dict[str, tuple[Callable[[Any], Any], str]] = {
+    "numbers": (lambda arrow: _make_list(arrow, arrow.array(np.full(5_000_000, 0.123456))), "DATA-16"),
+    "zeros": (lambda arrow: _make_list(arrow, arrow.array(np.zeros(30_000_000, np.int64))), "DATA-21"),
+    "nulls": (lambda arrow: _make_list(arrow, arrow.nulls(60_000_000)), "DATA-16"),
+    "texts in a row": (lambda arrow: _make_list(arrow, _repeat_text(arrow, 1_500, 1 << 20)), "DATA-21"),
+    "texts in a batch": (lambda arrow: _repeat_text(arrow, 1_000, 1 << 20), "DATA-21"),
+}
+
+
+@pytest.mark.parametrize("name", PARQUET)
+def test_parquet_values_are_measured_before_they_expand(name: str, tmp_path: Path) -> None:
+    arrow = pytest.importorskip("pyarrow")
+    make, expected = PARQUET[name]
+    write_table = pytest.importorskip("pyarrow.parquet").write_table
+    write_table(arrow.table({"a": make(arrow)}), tmp_path / "a.parquet", store_schema=False, compression="zstd")
+    outcome, peak = measure(tmp_path / "a.parquet")
+    assert outcome == expected
+    assert peak < 300
+
+
+@pytest.mark.extended
+def test_a_row_of_millions_of_short_numbers_is_digested(tmp_path: Path) -> None:
+    arrow = pytest.importorskip("pyarrow")
+    table = arrow.table({"a": _make_list(arrow, arrow.array(np.zeros(8_000_000, np.int8)))})
+    pytest.importorskip("pyarrow.parquet").write_table(table, tmp_path / "a.parquet")
+    outcome, peak = measure(tmp_path / "a.parquet")
+    assert outcome == "1"
+    assert peak < 600
+
+
+def test_a_long_column_name_is_not_repeated_in_memory(tmp_path: Path) -> None:
+    (tmp_path / "a.csv").write_bytes(b"id," + b"n" * 200_000 + b"\n" + b"1,2\n" * 1_000)
+    outcome, peak = measure(tmp_path / "a.csv")
+    assert outcome == "1000"
+    assert peak < 200
+
+
+@pytest.mark.parametrize(("name", "compress"), [("a.jsonl.gz", gzip.compress), ("a.jsonl.zst", zstd.compress)])
+def test_a_bomb_is_refused_before_its_records_are_read(name: str, compress: Any, tmp_path: Path) -> None:
+    """The second line is not JSON, and would be reported if any record were read."""
+    (tmp_path / name).write_bytes(compress(b"1\n?\n") + compress(b"1\n" * (1 << 19)) * 100)
+    outcome, peak = measure(tmp_path / name)
+    assert outcome == "DATA-21"
+    assert peak < 200

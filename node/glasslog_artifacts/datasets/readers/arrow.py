@@ -21,12 +21,13 @@ from glasslog_artifacts.datasets.chunks import (
     list_records,
 )
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
+from glasslog_artifacts.datasets.readers.arrow_expansion import Bounds, Counted, ParquetCheck, check_messages
 from glasslog_artifacts.datasets.readers.arrow_rows import ArrowRowConverter
 from glasslog_artifacts.datasets.readers.arrow_sizes import ArrowObject
 from glasslog_artifacts.datasets.readers.magic_bytes import identify_error_page, identify_format
-from glasslog_artifacts.datasets.readers.source_files import EXPANSION_FREE_BYTES, InputFile
+from glasslog_artifacts.datasets.readers.source_files import InputFile
 from glasslog_artifacts.datasets.record_digests import Record, RecordColumn
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 
@@ -40,7 +41,7 @@ _FAILURES = (
 )  # in addition to pyarrow's own
 _BATCH_ROWS = 1_024
 _BATCH_BYTES = 16 << 20  # batches of large rows, such as pictures, have fewer rows
-_BATCH_BYTES_MAX = 1 << 29
+_PROBE_BYTES = 1 << 16  # read at once where only the beginning of a column is needed
 _PIECE_BYTES = 2 << 20
 _ROW_BYTES = 64  # the memory that a row's keys take
 _LIMITS = {
@@ -49,8 +50,6 @@ _LIMITS = {
 }
 _NARROW_FLOAT = re.compile(r"\b(?:half)?float\b(?!:)")  # as pyarrow names the types, also nested ones
 _SECONDS_MAX = (1 << 63) // 10**9 - 1  # as nanoseconds in 64 bits
-
-type _Counted = tuple[ArrowObject, int]  # a batch and its size in bytes
 
 
 def import_arrow(name: str, module: str) -> tuple[ArrowObject, ArrowObject]:
@@ -137,13 +136,16 @@ def read_parquet(name: str, reading: InputFile, options: ReadOptions, notes: Rea
     source = ColumnarFile(name, "Parquet", reading.head, options)
     with source.refusing(arrow), reading.borrow() as stream, ExitStack() as stack:
 
-        def open_as(unit: str) -> ArrowObject:
-            file = library.ParquetFile(stream, pre_buffer=False, coerce_int96_timestamp_unit=unit, **_LIMITS)
+        def open_as(unit: str, **more: object) -> ArrowObject:
+            file = library.ParquetFile(stream, pre_buffer=False, coerce_int96_timestamp_unit=unit, **_LIMITS, **more)
             return stack.enter_context(file)
 
-        def read_batches(file: ArrowObject, columns: list[str] | None) -> Iterator[_Counted]:
+        def open_undecoded(columns: list[int]) -> ArrowObject:
+            return open_as("ns", metadata=file.metadata, read_dictionary=columns, buffer_size=_PROBE_BYTES)
+
+        def read_batches(file: ArrowObject, columns: list[str] | None) -> Iterator[Counted]:
             batches = file.iter_batches(batch_size=batch_rows, columns=columns, use_threads=False)
-            return map(_Bounds(name, size, options.expansion_max).add, batches)
+            return map(Bounds(name, size, options.expansion_max).add, batches)
 
         file = open_as("ns")
         size = stream.seek(0, 2)
@@ -151,7 +153,11 @@ def read_parquet(name: str, reading: InputFile, options: ReadOptions, notes: Rea
         batch_rows = min((_fit_rows(group.num_rows, group.total_byte_size) for group in groups), default=1)
         # Refuse a decompression bomb early if its footer admits the size, otherwise batch by batch.
         declared = sum(max(group.total_byte_size, group.num_rows) for group in groups)
-        _Bounds(name, size, options.expansion_max).check(declared)
+        bounds = Bounds(name, size, options.expansion_max)
+        bounds.check(declared)
+        check = ParquetCheck(file, options.field, batch_rows, bounds)
+        check.check_counts()
+        check.check_texts(open_undecoded)
         if options.reading > 1 and (times := _find_int96(file.schema)):
             seconds = read_batches(open_as("s"), times)
             if any(_is_far(arrow, column) for batch, _ in seconds for column in batch.columns):
@@ -167,7 +173,8 @@ def read_arrow(name: str, reading: InputFile, options: ReadOptions, notes: Reade
     source = ColumnarFile(name, "Arrow", reading.head, options)
     is_file = source.head.startswith(b"ARROW1")
     with source.refusing(arrow), reading.borrow() as stream:
-        bounds = _Bounds(name, stream.seek(0, 2), options.expansion_max)
+        bounds = Bounds(name, stream.seek(0, 2), options.expansion_max)
+        check_messages(stream, bounds, is_file=is_file, is_whole=options.field is None)
         stream.seek(0)
         with library.open_file(stream) if is_file else library.open_stream(stream) as opened:
             rows = ArrowRowConverter(name, arrow, opened.schema, options)
@@ -190,7 +197,7 @@ def _fit_rows(count: int, size: int) -> int:
 
 
 def _gather(
-    source: ColumnarFile, rows: ArrowRowConverter, batches: Iterable[_Counted], notes: ReaderNotes
+    source: ColumnarFile, rows: ArrowRowConverter, batches: Iterable[Counted], notes: ReaderNotes
 ) -> Iterator[Chunk]:
     """Group batches into chunks, and note duplicate column names and media columns that hold only paths."""
     if _NARROW_FLOAT.search(" ".join(map(str, rows.schema.types))):
@@ -215,34 +222,6 @@ def _gather(
     if lacks_media:
         fact = "lists images or audio by path without their content, so the paths are the records"
         notes.add(fact, source.name)
-
-
-class _Bounds:
-    """Limits on the decompressed size of a file's rows, in total and per batch."""
-
-    def __init__(self, name: str, size: int, expansion_max: int) -> None:
-        self._name = name
-        self._times = expansion_max
-        self._most = max(EXPANSION_FREE_BYTES, expansion_max * size)
-        self._total = 0
-
-    def check(self, size: int) -> None:
-        """Raise OperatingError DATA-21 if a decompressed size exceeds the file's limit."""
-        if size > self._most:
-            refuse("DATA-21", f"{quote(self._name)} expands to more than {self._times} times its size")
-
-    def add(self, batch: ArrowObject) -> _Counted:
-        """Count a batch and return it with its size; raises OperatingError DATA-16 or DATA-21 beyond a limit."""
-        size = batch.nbytes
-        # Run-length encoding stores many records as one value, so count at least a byte for each.
-        self._total += max(size, batch.num_rows)
-        self.check(self._total)
-        if size > _BATCH_BYTES_MAX:
-            refuse(
-                "DATA-16",
-                f"{quote(self._name)} has a batch that is too large: {batch.num_rows} rows of {size} bytes together",
-            )
-        return batch, size
 
 
 def _find_int96(schema: ArrowObject) -> list[str]:

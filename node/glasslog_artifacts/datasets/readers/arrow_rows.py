@@ -18,7 +18,7 @@ from typing import Any, NoReturn, cast
 from uuid import UUID
 
 from glasslog_artifacts.datasets.canonical_json import Table, write
-from glasslog_artifacts.datasets.json_parsing import find_duplicate, make_object, parse
+from glasslog_artifacts.datasets.json_parsing import find_duplicate, make_object
 from glasslog_artifacts.datasets.json_scalars import Json, JsonError
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.datasets.readers.arrow_sizes import (
@@ -27,8 +27,10 @@ from glasslog_artifacts.datasets.readers.arrow_sizes import (
     LIST_VIEW_TYPES,
     TEXT_TYPES,
     ArrowObject,
-    JsonSizer,
+    estimate_rows,
     is_type,
+    measure_rows,
+    parse_json_cell,
 )
 from glasslog_artifacts.datasets.record_digests import (
     RECORD_BYTES_MAX,
@@ -44,6 +46,7 @@ from glasslog_host.text_files import quote
 
 _NESTING_MAX = 32
 _COLUMN_BYTES = 1 << 20  # of JSON that is converted at once, unless one row has more
+_SURELY_SHORT_BYTES = RECORD_BYTES_MAX // 8  # a row with a larger estimate is measured; most numbers exceed theirs
 _COUNTS = re.compile(r"__index_level_\d+__")  # pandas' row index, which is not data
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _DAY_NANOSECONDS = 86_400 * 10**9
@@ -78,6 +81,7 @@ class ArrowRowConverter:
         if field is not None and field not in names and field not in self._above:
             refuse("DATA-27", f"{quote(name)} has no column {quote(field)}")
         self.names = [column_name for column_name in names if field in {None, column_name}]
+        self._names_bytes = sum(len(column_name.encode()) for column_name in self.names)
         self._kinds = kinds = [
             schema.field(at).type for at, column_name in enumerate(names) if field in {None, column_name}
         ]
@@ -104,21 +108,24 @@ class ArrowRowConverter:
         Raises:
             OperatingError: DATA-16 a row longer than 16 MiB, DATA-23 a row without a canonical form.
         """
-        size = JsonSizer(with_json_text=True).measure_rows(batch)
+        size = batch.num_rows * self._names_bytes + estimate_rows(batch, _SURELY_SHORT_BYTES)
         if size > _COLUMN_BYTES and batch.num_rows > 1:
             yield from self.read(batch.slice(0, batch.num_rows // 2))
             yield from self.read(batch.slice(batch.num_rows // 2))
             return
-        if size > RECORD_BYTES_MAX:
+        if size > _SURELY_SHORT_BYTES and batch.num_rows == 1:
             self._check_size(batch)
         columns = [self._read_column(batch.column(at), at) for at in range(len(self.names))]
         yield self._convert_or_refuse(columns, batch.num_rows)
 
     def _check_size(self, row: ArrowObject) -> None:
         """Refuse a row that is certainly too long, without converting it."""
-        if self._field is not None and not any(kind.num_fields for kind in self._stored):
+        if self._field is not None and not any(map(self._is_nested, self._stored)):
             return  # the record is one text or byte string, which has no limit
-        size = JsonSizer(with_json_text=False).measure_rows(row)
+        try:
+            size = measure_rows(row, RECORD_BYTES_MAX)
+        except JsonError as error:
+            raise self._explain(error) from error
         if size > RECORD_BYTES_MAX:
             fact = f"has a row that has at least {size} bytes, at most {RECORD_BYTES_MAX} allowed"
             refuse("DATA-16", f"{quote(self._name)} {fact}")
@@ -130,8 +137,11 @@ class ArrowRowConverter:
             if size > 1:  # report the error of the first row that fails as a column of its own
                 for at in range(size):
                     self._convert_or_refuse([[column[at]] for column in columns], 1)
-            code = "DATA-16" if error.code == "DATA-16" else "DATA-23"
-            raise OperatingError(code, f"{quote(self._name)} has a row that {error.fact}") from error
+            raise self._explain(error) from error
+
+    def _explain(self, error: JsonError) -> OperatingError:
+        code = "DATA-16" if error.code == "DATA-16" else "DATA-23"
+        return OperatingError(code, f"{quote(self._name)} has a row that {error.fact}")
 
     def _make_unique(self, names: list[str]) -> list[str]:
         """Return unique column names: a repeated name gets its position appended, as in D17."""
@@ -192,6 +202,9 @@ class ArrowRowConverter:
             refuse("DATA-23", f"{quote(self._name)} has a column nested deeper than {_NESTING_MAX}")
         for at in range(kind.num_fields):
             self._check_nesting(kind.field(at).type, depth + 1)
+
+    def _is_nested(self, kind: ArrowObject) -> bool:
+        return bool((kind.value_type if self.arrow.types.is_dictionary(kind) else kind).num_fields)
 
     def _holds_bytes(self, kind: ArrowObject) -> bool:
         return is_type(kind.value_type if self.arrow.types.is_dictionary(kind) else kind, BYTES_TYPES)
@@ -437,10 +450,7 @@ def _uuid(_form: _Form) -> Convert:
 
 def _json(form: _Form) -> Convert:
     def converted(text: str) -> Json:
-        try:
-            value = parse(text.encode())
-        except JsonError as error:
-            raise JsonError(error.code, f"has a JSON column with a value that {error.fact}") from error
+        value = parse_json_cell(text)
         return _escape_all(value) if form is _Form.TYPED else value
 
     return converted

@@ -84,9 +84,10 @@ class _Rows:
         lenient = options.reading > 1
         making = CsvRowConverter(self._read_columns(options.field, lenient=lenient), options.field, options.above)
         rows, size = list[list[str]](), 0
+        names_size = sum(len(name or "") for name in making.columns.names)  # which every record repeats
         for row in self._parse(making, notes, lenient=lenient):
             rows.append(row)
-            size += self._text.taken
+            size += max(self._text.taken, names_size)
             if size >= _CHUNK_BYTES:
                 yield RowsChunk(self._name, making, rows)
                 rows, size = [], 0

@@ -23,11 +23,13 @@ from glasslog_artifacts.datasets.readers.json_reader import read_json
 from glasslog_artifacts.datasets.readers.lines import LinesChunk, read_text_lines
 from glasslog_artifacts.datasets.readers.magic_bytes import identify_error_page, identify_format
 from glasslog_artifacts.datasets.readers.source_files import (
+    ByteSource,
     HashingReader,
     InputFile,
     SourceFile,
     expand,
     find_compression,
+    refuse_bomb_early,
     refuse_pointer,
 )
 from glasslog_artifacts.datasets.readers.whole_files import note_whole
@@ -37,6 +39,7 @@ from glasslog_host.text_files import quote
 
 _WHOLE = {"files", "unzipped"}
 _WHOLE_BYTES = 1 << 20  # of a chunk of whole archive members
+_TEXT = {"json", "lines", "csv", "tsv"}  # whose readers always read to the end
 _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
 
 
@@ -127,7 +130,10 @@ def _read_container(
     compression = find_compression(name, reading.head, options.reading)
     if options.reading == 1:
         compression = format_detection.find_compression_v1(name)
-    stream = expand(name, compression, reading, options.expansion_max, options.tmp)
+    source: ByteSource = reading
+    if compression and form in _TEXT:
+        source = refuse_bomb_early(name, compression, reading, options.expansion_max)
+    stream = expand(name, compression, source, options.expansion_max, options.tmp)
     if form in {"parquet", "arrow"}:
         from glasslog_artifacts.datasets.readers.arrow import read_arrow, read_parquet
 

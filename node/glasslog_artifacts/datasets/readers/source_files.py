@@ -491,6 +491,38 @@ def expand(
     return ByteStream(_bounded(name, UNPACKERS[compression](name, reading), reading, expansion_max), tmp)
 
 
+def refuse_bomb_early(name: str, compression: str, reading: ByteSource, expansion_max: int) -> ByteSource:
+    """Decompress a file's first chunk on trial, and return a source of all its bytes; raises OperatingError DATA-21.
+
+    Otherwise millions of short records could be digested before ``expand`` reaches the limit.
+    """
+    first = reading.read()
+    trial = _Replay(first, None)
+    try:
+        for _ in _bounded(name, UNPACKERS[compression](name, trial), trial, expansion_max):
+            pass
+    except OperatingError as error:
+        if error.code == "DATA-21":  # a longer file seems truncated here, and real damage is reported in its place
+            raise
+    return _Replay(first, reading)
+
+
+class _Replay:
+    """A ``ByteSource`` of a chunk that was already read, and then of the ``rest``, if that is given."""
+
+    def __init__(self, first: bytes, rest: ByteSource | None) -> None:
+        self._first = io.BytesIO(first)
+        self._rest = rest
+        self.size = 0
+
+    def read(self, size: int = CHUNK_BYTES) -> bytes:
+        data = self._first.read(size)
+        if not data and self._rest is not None:
+            data = self._rest.read(size)
+        self.size += len(data)
+        return data
+
+
 def _bounded(name: str, chunks: Iterator[bytes], reading: ByteSource, most: int) -> Iterator[bytes]:
     total = 0
     for chunk in chunks:

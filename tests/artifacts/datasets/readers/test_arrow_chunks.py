@@ -20,10 +20,11 @@ from glasslog_artifacts.datasets.chunks import Chunk
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers import arrow as reader
 from glasslog_artifacts.datasets.readers import arrow_rows
-from glasslog_artifacts.datasets.readers.arrow_sizes import JsonSizer
+from glasslog_artifacts.datasets.readers.arrow_sizes import measure_rows
 from glasslog_host.errors import OperatingError
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.example_counts import few
+from support.record_oracle import canonical
 
 arrow: Any = import_module("pyarrow")
 parquet: Any = import_module("pyarrow.parquet")
@@ -133,9 +134,23 @@ def test_the_size_of_a_row_is_never_overestimated(file: tuple[bytes, ReadOptions
             assert isinstance(piece, reader.ArrowChunk)
             for row in (batch.slice(at, 1) for batch in piece.batches for at in range(batch.num_rows)):
                 [column] = piece.rows.read(row)
-                assert JsonSizer(with_json_text=False).measure_rows(row) <= len(column.contents[0])
+                assert measure_rows(row, 1 << 30) <= len(column.contents[0])
     except OperatingError:
         reject()
+
+
+@pytest.mark.parametrize("kind", [arrow.string(), arrow.large_string(), arrow.string_view()])
+def test_encoded_values_are_measured_exactly_in_any_slice(kind: Any) -> None:
+    texts = arrow.array(["skipped", "a", None, "a text of more than twelve bytes", ""], kind).slice(1)
+    runs = arrow.RunEndEncodedArray.from_arrays([2, 3, 5], arrow.array([1.5, None, -1e-7])).slice(1)
+    entries = arrow.DictionaryArray.from_arrays([3, None, 1, 2], texts)
+    views = arrow.ListViewArray.from_arrays([1, 0, 0, 2], [3, 0, 4, 1], runs)
+    pairs = arrow.FixedSizeListArray.from_arrays(arrow.array(range(95, 105)), 2).slice(1)
+    members = arrow.StructArray.from_arrays([views, texts], ["v", "t"], mask=arrow.array([False, False, False, True]))
+    for column in (texts, runs, entries, views, pairs, members):
+        batch = arrow.record_batch({"a": column})
+        sizes = [measure_rows(batch.slice(at, 1), 1 << 30) for at in range(4)]
+        assert sizes == [len(canonical(value)) for value in column.to_pylist()]
 
 
 @pytest.mark.parametrize("normal", [False, True])

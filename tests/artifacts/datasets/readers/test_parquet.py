@@ -19,8 +19,7 @@ from glasslog.records import record_digest
 from glasslog_artifacts.datasets import record_digests
 from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
-from glasslog_artifacts.datasets.readers import arrow as arrow_files
-from glasslog_artifacts.datasets.readers import source_files
+from glasslog_artifacts.datasets.readers import arrow_expansion, source_files
 from glasslog_artifacts.datasets.readers.arrow import read_parquet
 from glasslog_artifacts.datasets.single_record import read_text
 from glasslog_host.errors import OperatingError
@@ -251,7 +250,7 @@ def test_large_row_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
 
 def test_file_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(source_files, "EXPANSION_FREE_BYTES", 1 << 16)
-    monkeypatch.setattr(arrow_files, "EXPANSION_FREE_BYTES", 1 << 16)
+    monkeypatch.setattr(arrow_expansion, "EXPANSION_FREE_BYTES", 1 << 16)
     table = arrow.table({"a": arrow.array([None] * 3_000_000, arrow.int8())})
     bomb = written(table, compression="zstd")
     assert len(bomb) < 20_000
