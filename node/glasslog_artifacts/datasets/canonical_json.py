@@ -15,12 +15,11 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import batched, chain, islice, repeat
-from operator import add
+from itertools import batched, chain, compress, islice, repeat
 from types import NoneType
 from typing import Any
 
-from glasslog_artifacts.datasets.json_scalars import Compose, Json, TextColumn, add_quotes, write_numbers
+from glasslog_artifacts.datasets.json_scalars import SEPARATOR, Compose, Json, TextColumn, add_quotes, write_numbers
 
 _EMPTY_BYTES = 2  # in normal form, exactly "", [] and {} are this short
 _LEVEL_VALUES = 1 << 18  # written at once; each takes far more memory as a Python object than as JSON
@@ -67,7 +66,7 @@ class JsonColumn:
         """The outlines of the values that are objects."""
         level = self._level
         types = map(type, islice(level.contained, sum(level.list_lengths), None))
-        rows = map(tuple, _split(types, level.object_lengths))
+        rows = map(tuple, _split(types, map(len, level.object_names)))
         return set(zip(level.object_names, rows, strict=True))
 
     def list_types(self) -> set[type]:
@@ -91,6 +90,13 @@ def rank_name(name: str) -> bytes:
     return name.encode("utf-16-be", "surrogatepass")
 
 
+def _choose_rank(names: list[str]) -> Callable[[str], bytes] | None:
+    """Return the key that sorts these names canonically. ASCII needs none."""
+    if "".join(names).isascii():
+        return None
+    return {name: rank_name(name) for name in names}.__getitem__
+
+
 class _Level:
     """The values at one depth of a column, grouped by type; ``types`` gives their order.
 
@@ -110,7 +116,6 @@ class _Level:
         else:
             self._group_by_type(values)
             self._take_apart(self._by_type[list], self._by_type[dict])
-        self.object_lengths = list(map(len, self.object_names))
 
     def _take_table_apart(self, table: Table) -> None:
         self.types = [dict] * table.size
@@ -132,8 +137,8 @@ class _Level:
         # Most objects repeat the names of another, so each sequence of names is sorted only once.
         given = list(map(tuple, objects))
         distinct = set(given)
-        self._distinct_names = sorted(set(chain.from_iterable(distinct)), key=rank_name)
-        rank = {name: at for at, name in enumerate(self._distinct_names)}.__getitem__
+        self._distinct_names = list(set(chain.from_iterable(distinct)))
+        rank = _choose_rank(self._distinct_names)
         in_order = {names: tuple(sorted(names, key=rank)) for names in distinct}
         self.object_names = list(map(in_order.__getitem__, given))
         self.contained += [one[name] for one, names in zip(objects, self.object_names, strict=True) for name in names]
@@ -164,10 +169,9 @@ class _Level:
         written: dict[type, Iterable[bytes]] = {**self._scalars, NoneType: repeat(b"null")}
         written[str] = self._texts.encoded if bare_texts else self._texts.write()
         inner = self._write_contained(_Level.write)
-        written[list] = _enclose(b"[%b]", inner, self.list_lengths)
+        written[list] = _write_lists(inner, self.list_lengths)
         if self.object_names:
-            prefixes = map(self._names.prefixes.__getitem__, chain.from_iterable(self.object_names))
-            written[dict] = _enclose(b"{%b}", map(add, prefixes, inner, strict=True), self.object_lengths)
+            written[dict] = self._names.write_objects(self.object_names, inner)
         return self._interleave(written)
 
     def write_normal(self, compose: Compose) -> list[bytes]:
@@ -176,9 +180,9 @@ class _Level:
         written[NoneType] = repeat(b'""')
         written[str] = self._texts.write_normal(compose)
         inner = self._write_contained(lambda level: level.write_normal(compose))
-        written[list] = _enclose(b"[%b]", inner, self.list_lengths)
+        written[list] = _write_lists(inner, self.list_lengths)
         if self.object_names:
-            written[dict] = self._write_normal_objects(inner, compose)
+            written[dict] = self._write_normal_objects(list(inner), compose)
         return self._interleave(written)
 
     def _write_contained(self, write_level: Callable[[_Level], list[bytes]]) -> Iterator[bytes]:
@@ -188,16 +192,19 @@ class _Level:
             return chain.from_iterable(map(write_level, parts))
         return iter(write_level(self._next) if self.contained else ())
 
-    def _write_normal_objects(self, inner: Iterator[bytes], compose: Compose) -> list[bytes]:
+    def _write_normal_objects(self, values: list[bytes], compose: Compose) -> list[bytes]:
         """Return the objects without their empty fields, and with normal names where those stay distinct."""
-        prefixes = self._names.prefixes
-        named: Iterator[tuple[str, bytes]] = zip(chain.from_iterable(self.object_names), inner, strict=True)
-        if normal_names := self._names.find_changes(compose):
-            prefixes = prefixes | _FieldNames(list(normal_names.values())).prefixes
-            objects = _split(named, self.object_lengths)
-            named = chain.from_iterable(map(_Renamer(normal_names).rename, objects))
-        fields = (prefixes[name] + value if len(value) > _EMPTY_BYTES else b"" for name, value in named)
-        return [b"{%b}" % b",".join(filter(None, own)) for own in _split(fields, self.object_lengths)]
+        objects = self.object_names
+        is_kept = [len(value) > _EMPTY_BYTES for value in values]
+        if not all(is_kept):
+            flags = iter(is_kept)  # of which each object takes one for each of its names
+            objects = [tuple(compress(names, flags)) for names in objects]
+            values = list(compress(values, is_kept))
+        normal_names = self._names.find_changes(compose)
+        if not normal_names:
+            return self._names.write_objects(objects, values)
+        all_names = _FieldNames([*self._distinct_names, *normal_names.values()])
+        return all_names.write_objects(*_rename(objects, values, normal_names))
 
     def _interleave(self, written: Mapping[type, Iterable[bytes]]) -> list[bytes]:
         """Put the written values of all types back into the order of the level."""
@@ -206,43 +213,52 @@ class _Level:
 
 
 class _FieldNames:
-    """Some field names. ``prefixes`` has what is written before the value of each."""
+    """The field names that some objects have."""
 
     def __init__(self, names: list[str]) -> None:
         self._names = names
         self._column = TextColumn(names)
         self._quoted = self._column.write()
-        self.prefixes = {name: text + b":" for name, text in zip(names, self._quoted, strict=True)}
+        self._templates = {
+            name: text.replace(b"%", b"%%") + b":%b" for name, text in zip(names, self._quoted, strict=True)
+        }
+
+    def write_objects(self, objects: Sequence[_Names], values: Iterable[bytes]) -> list[bytes]:
+        """Return at least one object, given the names of each and the written values of all."""
+        find_template = self._templates.__getitem__
+        templates = {names: b"{%b}" % b",".join(map(find_template, names)) for names in set(objects)}
+        # One call fills in all objects, whichever fields they have.
+        joined = SEPARATOR.join(map(templates.__getitem__, objects)) % tuple(values)
+        return joined.split(SEPARATOR)
 
     def find_changes(self, compose: Compose) -> dict[str, str]:
         """Return the normal form of each name that is not in normal form."""
-        forms = zip(self._names, self._quoted, self._column.write_normal(compose), strict=True)
+        normal_forms = self._column.write_normal(compose)
+        if normal_forms == self._quoted:
+            return {}
+        forms = zip(self._names, self._quoted, normal_forms, strict=True)
         return {name: json.loads(normal.decode()) for name, given, normal in forms if normal != given}
 
 
-class _Renamer:
-    """A renamer of objects' fields, given the normal form of each name that changes."""
-
-    def __init__(self, normal_names: Mapping[str, str]) -> None:
-        self._normal_names = normal_names
-        self._orders = dict[_Names, list[tuple[str, str]]]()
-
-    def rename(self, fields: Iterable[tuple[str, bytes]]) -> list[tuple[str, bytes]]:
-        """Return as many fields, in canonical order. Empty ones come last, because their names do not count."""
-        given = list(fields)
-        kept = {name: value for name, value in given if len(value) > _EMPTY_BYTES}
-        names = tuple(kept)
-        if names not in self._orders:
-            self._orders[names] = self._order(names)
-        renamed = [(normal, kept[name]) for normal, name in self._orders[names]]
-        return renamed + [("", b"")] * (len(given) - len(kept))
-
-    def _order(self, names: _Names) -> list[tuple[str, str]]:
-        """Return the pairs of new and old name, in canonical order. No name changes if two would become equal."""
-        by_normal = {self._normal_names.get(name, name): name for name in names}
-        if len(by_normal) < len(names):
-            return [(name, name) for name in names]
-        return [(normal, by_normal[normal]) for normal in sorted(by_normal, key=rank_name)]
+def _rename(
+    objects: Sequence[_Names], values: Sequence[bytes], normal_names: Mapping[str, str]
+) -> tuple[list[_Names], list[bytes]]:
+    """Return the normal names of some objects, and all their values in the order of those names."""
+    rank = _choose_rank([*set(chain.from_iterable(objects)), *normal_names.values()])
+    renamed = dict[_Names, _Names]()
+    orders = dict[_Names, list[int]]()
+    for names in set(objects):
+        places = {normal_names.get(name, name): at for at, name in enumerate(names)}
+        if len(places) < len(names):  # two names would become equal, so none changes
+            places = {name: at for at, name in enumerate(names)}
+        renamed[names] = tuple(sorted(places, key=rank))
+        orders[names] = [places[name] for name in renamed[names]]
+    moved = list[bytes]()
+    start = 0
+    for names in objects:
+        moved += [values[start + at] for at in orders[names]]
+        start += len(names)
+    return [renamed[names] for names in objects], moved
 
 
 def _split[T](values: Iterator[T], lengths: Iterable[int]) -> Iterator[Iterator[T]]:
@@ -250,12 +266,12 @@ def _split[T](values: Iterator[T], lengths: Iterable[int]) -> Iterator[Iterator[
     return map(islice, repeat(values), lengths)
 
 
-def _enclose(brackets: bytes, members: Iterator[bytes], lengths: Sequence[int]) -> list[bytes]:
-    """Return the lists or objects of these lengths, whose written items or fields are the next of ``members``."""
+def _write_lists(items: Iterator[bytes], lengths: Sequence[int]) -> list[bytes]:
+    """Return the lists of these lengths, whose written items are the next of ``items``."""
     join = b",".join if max(lengths, default=0) <= _LEVEL_VALUES else _join_many
-    return [brackets % join(own) for own in _split(members, lengths)]
+    return [b"[%b]" % join(own) for own in _split(items, lengths)]
 
 
-def _join_many(members: Iterable[bytes]) -> bytes:
-    """Join members with commas, in parts, because ``bytes.join`` needs about 100 bytes for each."""
-    return b",".join(map(b",".join, batched(members, _LEVEL_VALUES // 4, strict=False)))
+def _join_many(items: Iterable[bytes]) -> bytes:
+    """Join items with commas, in parts, because ``bytes.join`` needs about 100 bytes for each."""
+    return b",".join(map(b",".join, batched(items, _LEVEL_VALUES // 4, strict=False)))

@@ -15,8 +15,8 @@ from unicodedata import is_normalized
 type Json = bool | int | float | str | list[Json] | dict[str, Json] | None
 type Compose = Callable[[str], str]  # NFC, by some version of Unicode
 
-_SEPARATOR = b"\xff"  # between joined texts, because UTF-8 never has this byte
-_ORDINARY = bytes(range(0x20, 0x80)) + _SEPARATOR
+SEPARATOR = b"\xff"  # between joined texts, because UTF-8 never has this byte
+_ORDINARY = bytes(range(0x20, 0x80)) + SEPARATOR
 _SHORT_ESCAPES = {"\b": b"\\b", "\t": b"\\t", "\n": b"\\n", "\f": b"\\f", "\r": b"\\r"}
 _CONTROL_ESCAPES = {chr(code): b"\\u%04x" % code for code in range(0x20)} | _SHORT_ESCAPES
 _OTHER_WHITE_SPACE = (
@@ -79,13 +79,13 @@ def _rewrite_exponent(text: bytes) -> bytes:
 
 def add_quotes(texts: Sequence[bytes]) -> list[bytes]:
     """Return each of some written numbers or Booleans as a JSON string."""
-    return _split_quoted(_SEPARATOR.join(texts)) if texts else []
+    return _split_quoted(SEPARATOR.join(texts)) if texts else []
 
 
 def _split_quoted(joined: bytes) -> list[bytes]:
     """Return each of some joined and escaped texts as a JSON string."""
-    quoted = b'"%b"' % joined.replace(_SEPARATOR, b'"%b"' % _SEPARATOR)
-    return quoted.split(_SEPARATOR)
+    quoted = b'"%b"' % joined.replace(SEPARATOR, b'"%b"' % SEPARATOR)
+    return quoted.split(SEPARATOR)
 
 
 class TextColumn:
@@ -101,7 +101,7 @@ class TextColumn:
 
     @cached_property
     def _joined(self) -> bytes:
-        return _SEPARATOR.join(self.encoded)
+        return SEPARATOR.join(self.encoded)
 
     @cached_property
     def _unusual_bytes(self) -> bytes:
@@ -129,7 +129,7 @@ class TextColumn:
             return []
         composed = self._compose(compose)
         joined = _collapse_spaces(composed._replace(_NORMAL_REPLACEMENTS))
-        texts = list(map(bytes.strip, joined.split(_SEPARATOR)))
+        texts = list(map(bytes.strip, joined.split(SEPARATOR)))
         _respell(texts)
         return [b'"%b"' % text for text in texts]
 
