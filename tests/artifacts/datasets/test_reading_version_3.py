@@ -23,7 +23,7 @@ from glasslog.records import record_digest, unicode
 from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 from glasslog_artifacts.datasets.options import ReadOptions
-from glasslog_artifacts.datasets.readers import arrow
+from glasslog_artifacts.datasets.readers import arrow, arrow_expansion
 from glasslog_host.errors import OperatingError
 from support.warc_files import write_warc
 
@@ -155,8 +155,8 @@ def test_large_rows_come_in_smaller_batches(tmp_path: Path, monkeypatch: pytest.
         with pa.ipc.new_file(tmp_path / name, table.schema) as writer:
             writer.write_table(table)
     expected = measure_dataset(tmp_path / name, tmp_path / "index")
-    for limit in ("_BATCH_BYTES", "_BATCH_BYTES_MAX"):
-        monkeypatch.setattr(arrow, limit, getattr(arrow, limit) // 500)
+    for module, limit in ((arrow, "_BATCH_BYTES"), (arrow_expansion, "_BATCH_BYTES_MAX")):
+        monkeypatch.setattr(module, limit, getattr(module, limit) // 500)
     assert measure_dataset(tmp_path / name, tmp_path / "index") == expected
 
 

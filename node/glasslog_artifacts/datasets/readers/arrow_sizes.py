@@ -188,7 +188,9 @@ def find_lengths(array: ArrowObject, places: _Places) -> _Places:
         return np.full(len(places), array.type.byte_width, np.int64)
     if is_type(array.type, ("string_view", "binary_view")):
         # A view is four numbers, of which the first is the length. That of a null may be anything.
-        return np.maximum(_view(array, 1, "4int32", len(array))[places, 0].astype(np.int64), 0)
+        views = _view(array, 1, "4int32", len(array))
+        lengths: _Places = views[places, 0].astype(np.int64).clip(0, None)
+        return lengths
     return _find_ranges(array, places)[1]
 
 
