@@ -664,6 +664,10 @@ def test_a_copy_of_a_datasets_attestation_does_not_hide_its_withdrawal(network: 
     with Client(str(network.validators[0].config_path)) as client:
         client.submit([data.raw_statement], wait=True)
     wait_until_idle(network)
+    with pytest.raises(glasslog.OperatingError, match="GATE-09"):
+        list_warning_codes(model)
+    chosen = ("--dataset", data.log_index, "--node", node_of(network), "--wait")
+    assert run_cli("attest", "run", "glasslog-records", *chosen).returncode == 0
     assert list_warning_codes(model) == []
     withdraw(network, STATEMENT, statement_id(data.raw_statement).hex(), "rights", lab=1)
     assert list_warning_codes(model, dry_run=True) == ["source-withdrawn"]
