@@ -24,7 +24,7 @@ from pathlib import Path
 from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_host.errors import OperatingError
-resource.setrlimit(resource.RLIMIT_DATA, (3 << 30, 3 << 30))
+resource.setrlimit(resource.RLIMIT_DATA, (int(sys.argv[2]),) * 2)
 try:
     print(measure_dataset(Path(sys.argv[1]), Path(sys.argv[1] + ".index"), execution=ExecutionOptions(jobs=1)).records)
 except OperatingError as error:
@@ -33,9 +33,9 @@ print(int(re.search(r"VmHWM:\\s*(\\d+)", Path("/proc/self/status").read_text())[
 """
 
 
-def measure(path: Path) -> tuple[str, int]:
+def measure(path: Path, memory_max: int = 3 << 30) -> tuple[str, int]:
     """Return a dataset's record count or error code, and the peak memory in MiB."""
-    command = [sys.executable, "-c", _MEASURE, path]
+    command = [sys.executable, "-c", _MEASURE, path, str(memory_max)]
     outcome, peak = subprocess.run(command, capture_output=True, check=True, text=True, timeout=PATIENCE).stdout.split()
     return outcome, int(peak)
 
@@ -161,6 +161,15 @@ def test_a_row_of_millions_of_short_numbers_is_digested(tmp_path: Path) -> None:
     outcome, peak = measure(tmp_path / "a.parquet")
     assert outcome == "1"
     assert peak < 600
+
+
+@pytest.mark.extended
+def test_texts_that_pyarrow_expands_at_once_are_refused_under_a_cap(tmp_path: Path) -> None:
+    arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    rows = arrow.table({"text": ["x" * (4 << 20)] * 16})
+    options = {"use_dictionary": False, "column_encoding": "DELTA_BYTE_ARRAY", "write_statistics": False}
+    parquet.write_table(arrow.concat_tables([rows] * 24), tmp_path / "a.parquet", compression="zstd", **options)
+    assert measure(tmp_path / "a.parquet", memory_max=800 << 20)[0] == "DATA-16"
 
 
 def test_a_long_column_name_is_not_repeated_in_memory(tmp_path: Path) -> None:

@@ -31,14 +31,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 
-_FAILURES = (
-    OSError,
-    ValueError,
-    TypeError,
-    ArithmeticError,
-    RecursionError,
-    MemoryError,
-)  # in addition to pyarrow's own
+_FAILURES = (OSError, ValueError, TypeError, ArithmeticError, RecursionError)  # in addition to pyarrow's own
 _BATCH_ROWS = 1_024
 _BATCH_BYTES = 16 << 20  # batches of large rows, such as pictures, have fewer rows
 _PROBE_BYTES = 1 << 16  # read at once where only the beginning of a column is needed
@@ -75,6 +68,9 @@ class ColumnarFile:
         name, what = quote(self.name), self.what
         try:
             yield
+        except MemoryError as error:
+            step = "write it with smaller rows and row groups, or give the command more memory"
+            raise OperatingError("DATA-16", f"{name} has a batch of rows that does not fit in memory", step) from error
         except (arrow.ArrowException, *_FAILURES) as error:
             fact = " ".join(str(error).split())[:200] or type(error).__name__
             if "decrypt" in fact or "encrypted" in fact:
