@@ -38,6 +38,8 @@ LOG_NAME = "node.log"
 
 _POLL_SECONDS = 0.02
 _RECOVERY_SECONDS = 10.0
+_TOKEN_SECONDS = 35.0  # a little longer than a node waits for its token to log in
+_NO_ANSWER_CODE = "PKCS11-11"
 _STARTS_MAX = 3
 _IDLE_SECONDS_MAX = 7 * 86_400  # a longer gap between two signatures may be a jump of the clock
 _PAUSE_SECONDS = 5
@@ -212,11 +214,17 @@ def _cannot_sign(status: dict[str, Any]) -> bool:
     return status["recovery"] is not None or any(cause["code"].startswith("PKCS11-") for cause in status["causes"])
 
 
+def _find_patience(status: dict[str, Any]) -> float:
+    """Return for how many seconds a command waits for a node that cannot sign."""
+    is_token_silent = any(cause["code"] == _NO_ANSWER_CODE for cause in status["causes"])
+    return _TOKEN_SECONDS if is_token_silent else _RECOVERY_SECONDS
+
+
 def _start(config: Path, node: ConfiguredNode, started: list[subprocess.Popen[bytes]]) -> None:
     """Return once the folder's node answers. Each process that is started for this is added to ``started``."""
     began = time.monotonic()
     while (status := _read_status(node)) is None or _cannot_sign(status):
-        if status is not None and time.monotonic() - began > _RECOVERY_SECONDS:
+        if status is not None and time.monotonic() - began > _find_patience(status):
             cause = next(cause for cause in status["causes"] if cause["blocks"])
             refuse(cause["code"], cause["fact"], cause["next"])
         if time.monotonic() - began > START_SECONDS:

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
+from pathlib import Path
 
 import trio
 
@@ -17,6 +18,7 @@ from glasslog.ledger.entry import Member
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.checkpoint_keys import CHECKPOINT_KEYS
 from glasslog_host.keys.key_files import Purpose
+from glasslog_host.keys.login_record import locate_node_record
 from glasslog_host.keys.membership_requests import find_optional_key, list_public_keys
 from glasslog_node.config import NodeConfig
 
@@ -26,10 +28,14 @@ _TRIAL = b"glasslog-trial"  # no protocol message starts with it
 
 @dataclass(frozen=True, slots=True)
 class TokenKeys:
-    """The checkpoint keys of the cosigner ``name``: each is either in ``in_files``, or in the token at ``uri``."""
+    """The checkpoint keys of the cosigner ``name``: each is either in ``in_files``, or in the token at ``uri``.
+
+    The file ``logins`` records failed logins to that token.
+    """
 
     name: str
     uri: str
+    logins: Path
     in_token: Mapping[Purpose, bytes]
     in_files: Mapping[Purpose, Ed25519Key | MlDsa44Key]
 
@@ -58,13 +64,16 @@ def find_token_keys(config: NodeConfig, member: Member, network: str) -> TokenKe
             in_files[purpose] = Ed25519Key(key.seed)
     if not in_token:
         return None
-    return TokenKeys(f"{member.name}/{network}", config.checkpoint_keys, in_token, in_files)
+    logins = locate_node_record(config.data)
+    return TokenKeys(f"{member.name}/{network}", config.checkpoint_keys, logins, in_token, in_files)
 
 
 class TokenProcess:
     """The worker that uses a token. It is started when needed, and replaced if it hangs or ends."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, retries_pin: bool = False) -> None:
+        """``retries_pin`` is as for ``Token``."""
+        self._retries_pin = retries_pin
         self._process: trio.Process | None = None
         self._turn = trio.Lock()
         self._asked_at = inf
@@ -82,23 +91,24 @@ class TokenProcess:
             Purpose.COSIGN_MLDSA44: subtree_v1_message(keys.name, time, checkpoint),
         }
         requests = [(public, messages[purpose]) for purpose, public in keys.in_token.items()]
-        signatures = dict(zip(keys.in_token, await self._sign(keys.uri, requests), strict=True))
+        signatures = dict(zip(keys.in_token, await self._sign(keys, requests), strict=True))
         for purpose, key in keys.in_files.items():
             signatures[purpose] = key.sign(messages[purpose])
         return signatures[Purpose.LOG], signatures[Purpose.COSIGN_ED25519], signatures[Purpose.COSIGN_MLDSA44]
 
     async def check(self, keys: TokenKeys) -> None:
         """Raise OperatingError PKCS11-nn unless the token signs with each key that it should have."""
-        await self._sign(keys.uri, [(public, _TRIAL) for public in keys.in_token.values()])
+        await self._sign(keys, [(public, _TRIAL) for public in keys.in_token.values()])
 
-    async def _sign(self, uri: str, requests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
+    async def _sign(self, keys: TokenKeys, requests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
         pairs = [[public.hex(), message.hex()] for public, message in requests]
+        request = {"uri": keys.uri, "logins": str(keys.logins), "retries_pin": self._retries_pin, "sign": pairs}
         line = b""
         async with self._turn:
             self._asked_at = trio.current_time()
             try:
                 with trio.fail_after(ANSWER_SECONDS):
-                    line = await self._exchange(json.dumps({"uri": uri, "sign": pairs}).encode() + b"\n")
+                    line = await self._exchange(json.dumps(request).encode() + b"\n")
             except trio.TooSlowError:
                 raise describe_silence(ANSWER_SECONDS) from None
             except (OSError, trio.BrokenResourceError) as error:

@@ -1,6 +1,6 @@
 """The process in which a node uses its PKCS#11 token, so that a vendor's module cannot block or crash the node.
 
-Each line of standard input is a JSON request with a URI, and pairs of a public key and a message. Each line of
+Each line of standard input is a JSON request that names a token, with pairs of a public key and a message. Each line of
 standard output has their signatures or an error. The process ends with its input.
 """
 
@@ -11,12 +11,12 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import ExitStack
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.checkpoint_keys import parse_token_uri
 from glasslog_host.keys.governance_key import open_token
-from glasslog_host.keys.passphrases import find_pin
 
 if TYPE_CHECKING:
     from glasslog_host.keys.pkcs11_keys import Token, TokenKey
@@ -30,9 +30,10 @@ class _Signer:
         self._uri = ""
         self._token: Token | None = None
         self._keys: dict[bytes, TokenKey] = {}
-        self._rejected: dict[tuple[str, str | None], OperatingError] = {}  # by URI and PIN
 
-    def sign(self, uri: str, requests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
+    def sign(
+        self, uri: str, logins: Path, requests: Sequence[tuple[bytes, bytes]], *, retries_pin: bool
+    ) -> list[bytes]:
         """Return a signature for each public key and message. Raises OperatingError PKCS11-nn."""
         if self._token is not None and uri == self._uri:
             try:
@@ -40,17 +41,8 @@ class _Signer:
             except OperatingError:
                 pass  # a session does not outlast a restart of the token, and a new one shows the true cause
         self.close()
-        parsed = parse_token_uri(uri)
-        login = uri, find_pin(parsed.path("pin-source"), "the token")
-        if login in self._rejected:
-            raise self._rejected[login]  # a few more attempts would lock the token
-        token = self._opened.enter_context(open_token(parsed))
-        try:
-            signatures = self._sign_with(token, requests)
-        except OperatingError as error:
-            if token.has_rejected_pin:
-                self._rejected[login] = error
-            raise
+        token = self._opened.enter_context(open_token(parse_token_uri(uri), logins, retries_pin=retries_pin))
+        signatures = self._sign_with(token, requests)
         self._uri = uri
         self._token = token
         return signatures
@@ -77,7 +69,8 @@ def main() -> None:
         request = json.loads(line)
         pairs = [(bytes.fromhex(public), bytes.fromhex(message)) for public, message in request["sign"]]
         try:
-            answer = {"signatures": [signature.hex() for signature in signer.sign(request["uri"], pairs)]}
+            signatures = signer.sign(request["uri"], Path(request["logins"]), pairs, retries_pin=request["retries_pin"])
+            answer = {"signatures": [signature.hex() for signature in signatures]}
         except OperatingError as error:
             answer = {"error": [error.code, error.fact, error.next_step]}
         answers.write(json.dumps(answer) + "\n")

@@ -37,6 +37,7 @@ from glasslog_host.http.client_errors import ClientError
 from glasslog_host.keys.checkpoint_keys import CHECKPOINT_KEYS, parse_token_uri
 from glasslog_host.keys.governance_key import open_token
 from glasslog_host.keys.key_files import Purpose, key_path, read_key
+from glasslog_host.keys.login_record import locate_node_record
 from glasslog_host.keys.membership_requests import MEMBER_KEYS, find_key, find_optional_key, list_folders, signing_key
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import open_log
@@ -214,7 +215,7 @@ def _has_key(settings: NodeConfig, purpose: Purpose, public: bytes | None) -> bo
         return find_key(settings.keys, purpose, settings.name, public) is not None
     if find_optional_key(settings.keys, purpose, settings.name, public) is not None:
         return True
-    with open_token(parse_token_uri(settings.checkpoint_keys)) as token:
+    with open_token(parse_token_uri(settings.checkpoint_keys), locate_node_record(settings.data)) as token:
         return token.find_public(settings.name, public) is not None
 
 

@@ -12,6 +12,7 @@ from glasslog_cli.output import print_error
 from glasslog_host.errors import refuse
 from glasslog_host.keys.checkpoint_keys import NewTokenKeys, parse_token_uri
 from glasslog_host.keys.governance_key import open_token
+from glasslog_host.keys.login_record import locate_node_record
 from glasslog_host.keys.membership_requests import list_public_keys
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.peer_settings import set_checkpoint_keys
@@ -38,7 +39,7 @@ def open_next_token(
     if settings.on_demand and uri.path("pin-source") is None:
         step = f"put the PIN into a file: {uri.option({'pin-source': 'FILE'})}"
         refuse("PKCS11-04", "a node that starts on demand cannot ask for the token's PIN", step)
-    with open_token(uri) as token:
+    with open_token(uri, locate_node_record(settings.data)) as token:
         # The labels do not change, so that a repeated request has the same keys, as it has with files.
         keys = NewTokenKeys(token, f"epoch-{present.epoch + 1} {present.genesis_hash[:4].hex()}")
         if card is not None and present.member(settings.name) is None:

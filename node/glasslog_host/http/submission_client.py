@@ -20,6 +20,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.text.durations import format_duration
+from glasslog_host.errors import OperatingError
 from glasslog_host.http.client_errors import (
     NOT_A_NODE,
     ClientError,
@@ -28,6 +29,7 @@ from glasslog_host.http.client_errors import (
     describe_forgotten,
     is_interruption,
 )
+from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
     from glasslog_host.http.http_messages import HttpResponse
@@ -39,6 +41,7 @@ _JSON_BYTES_MAX = 16 << 20
 POLL_SECONDS = 30
 _FIRST_POLL_SECONDS = 2  # doubles, so that a wait for the byte budget is reported soon after it begins
 _ANNOUNCED_SECONDS_MIN = 3  # a shorter wait for the budget is not worth a message
+_STALLED_SECONDS = 5  # after this long a wait, the node is asked what blocks it
 _POLL_MARGIN_SECONDS = 10  # for the response to arrive after the node has stopped waiting
 _PAUSE_SECONDS = 0.1  # after a first failure; doubles
 _PAUSE_SECONDS_MAX = 3.0
@@ -59,6 +62,8 @@ class SubmissionClient(ABC):
         self._outage_seconds = outage_seconds
         self._sleep = sleep
         self._announced_until = -inf  # the monotonic time until which the user expects to wait for the budget
+        self._stalled_seconds = 0.0  # waited since a submission was last seen published
+        self._announced_causes = set[str]()  # by code
         self._headers = {"accept": "*/*"}
         if token is not None:
             self._headers["authorization"] = f"Bearer {token}"
@@ -189,6 +194,7 @@ class SubmissionClient(ABC):
         def find_patience(error: ClientError) -> float:
             return self._outage_seconds if is_interruption(error) else 0.0
 
+        began = time.monotonic()
         try:
             state = keep_trying(ask, find_patience, self._sleep)
         except ClientError as error:
@@ -199,7 +205,30 @@ class SubmissionClient(ABC):
         if state is not None:
             check_not_rejected(state)
             self._announce_budget_wait(state)
+            self._announce_stall(state, time.monotonic() - began)
         return state
+
+    def _announce_stall(self, state: Progress, waited_seconds: float) -> None:
+        """Say once what keeps the node from publishing, such as a token that does not sign."""
+        if state["state"] == "published" or read_budget_wait(state):
+            self._stalled_seconds = 0.0
+            return
+        self._stalled_seconds += waited_seconds
+        if self._stalled_seconds < _STALLED_SECONDS:
+            return
+        for cause in self._fetch_blocking_causes():
+            if cause.code not in self._announced_causes:
+                self._announced_causes.add(cause.code)
+                logging.getLogger().warning("note: the node has not published yet: %s", on_one_line(str(cause)))
+
+    def _fetch_blocking_causes(self) -> list[OperatingError]:
+        """Return the node's blocking problems; none if it does not tell them, as a proxy or a relay may not."""
+        try:
+            status = _read_object(self._request_once("/v1/status", None, self._headers, None)) or {}
+            blocking = [cause for cause in status["causes"] if cause["blocks"]]
+            return [OperatingError(str(each["code"]), str(each["fact"]), str(each["next"])) for each in blocking]
+        except ClientError, KeyError, TypeError:
+            return []
 
     def _announce_budget_wait(self, state: Progress) -> None:
         """Say that a submission waits for the budget, and again only if that takes clearly longer than was said."""

@@ -32,8 +32,8 @@ def open_governance(named: str | Path) -> Generator[Governance]:
 
 
 @contextmanager
-def open_token(uri: TokenUri) -> Generator[Token]:
-    """Yield a token, and log out of it afterwards.
+def open_token(uri: TokenUri, logins: Path | None = None, *, retries_pin: bool = False) -> Generator[Token]:
+    """Yield a token, and log out of it afterwards. The arguments are those of ``Token``.
 
     Raises:
         OperatingError: EXTRA-01, python-pkcs11 is not installed.
@@ -43,7 +43,7 @@ def open_token(uri: TokenUri) -> Generator[Token]:
     except ModuleNotFoundError as error:
         fact = "a key in a token needs the Python package python-pkcs11"
         raise OperatingError("EXTRA-01", fact, advise_extra("pkcs11")) from error
-    with closing(Token(uri)) as token:
+    with closing(Token(uri, logins, retries_pin=retries_pin)) as token:
         yield token
 
 

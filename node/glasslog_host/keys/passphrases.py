@@ -100,13 +100,18 @@ def find_passphrases(path: Path, *others: bytes) -> Iterator[bytes]:
     yield _typed[-1]
 
 
+def find_pin_file(source: Path | None) -> Path | None:
+    """Return the file with a token's PIN: ``source``, or else systemd's credential; None if the PIN has to be typed."""
+    return source or _find_credential(PIN_CREDENTIAL)
+
+
 def find_pin(source: Path | None, what: str) -> str | None:
     """Return the PIN of the token ``what`` from ``source``, systemd or the terminal; None if none is available.
 
     Raises:
         OperatingError: PKCS11-04. The message omits the file name, which may be a PIN entered by mistake.
     """
-    path = source or _find_credential(PIN_CREDENTIAL)
+    path = find_pin_file(source)
     if path is None:
         typed = getpass(f"PIN of {what}: ") if _has_terminal() else None
         if typed == "":

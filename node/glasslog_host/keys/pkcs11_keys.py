@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Generator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import count
@@ -33,11 +33,14 @@ from pkcs11.types import Token as Device
 from glasslog.crypto.identity import ED25519_KEY_BYTES, MLDSA44_KEY_BYTES, verify_ed25519, verify_mldsa44
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.keys.key_files import create_keys_folder
-from glasslog_host.keys.passphrases import find_pin
+from glasslog_host.keys.login_record import Failure, LoginRecord, locate_user_record
+from glasslog_host.keys.passphrases import find_pin, find_pin_file
 from glasslog_host.keys.pkcs11_uri import OF_TOKEN, TokenUri
 from glasslog_host.shell_commands import join_words
 
-_CURVE = b"\x13\x0cedwards25519"  # its name in DER, as PKCS#11 3.0 has it
+# Ed25519 in DER. PKCS#11 allows its name and its OID (RFC 8410), but some tokens, such as NSS, take only one of them.
+_CURVE_FORMS = (b"\x13\x0cedwards25519", b"\x06\x03\x2b\x65\x70")
+_WRONG_PIN = (PinIncorrect, PinInvalid, PinLenRange)
 _OCTETS = b"\x04\x20"  # of a DER octet string with 32 bytes, which some tokens put around the point
 _TRIAL = "glasslog-trial"  # a test message to sign and store; no protocol message starts with it
 _UNLOCK = "have the token's security officer set a new PIN"
@@ -58,12 +61,18 @@ class TokenKey:
 
 
 class Token:
-    """The PKCS#11 token that a URI selects. It logs in on first use and logs out on ``close``."""
+    """The PKCS#11 token that a URI selects. It logs in on first use and logs out on ``close``.
 
-    def __init__(self, uri: TokenUri) -> None:
+    Failed logins with a PIN from a file are recorded in ``logins``, by default the user's file, and are not repeated.
+    With ``retries_pin``, a rejected PIN is tried again if the token reports no wrong try, as after a reset.
+    """
+
+    def __init__(self, uri: TokenUri, logins: Path | None = None, *, retries_pin: bool = False) -> None:
         self.uri = uri
         self.has_made_key = False
-        self.has_rejected_pin = False
+        self._logins = logins
+        self._retries_pin = retries_pin
+        self._record: LoginRecord | None = None
         self._opened = ExitStack()
 
     def __str__(self) -> str:
@@ -196,7 +205,8 @@ class Token:
             is_mldsa = len(key.public) == MLDSA44_KEY_BYTES
             mechanism = Mechanism.ML_DSA if is_mldsa else Mechanism.EDDSA
             verify = verify_mldsa44 if is_mldsa else verify_ed25519
-            signature = key.private.sign(message, mechanism=mechanism, pin=self._pin if again else None)
+            with self._trying_pin() if again else nullcontext():
+                signature = key.private.sign(message, mechanism=mechanism, pin=self._pin if again else None)
             if not verify(key.public, message, signature):
                 fact = f"the signature from {self} does not verify under the key's public key"
                 refuse("PKCS11-07", fact, self._advise_replacement())
@@ -227,31 +237,35 @@ class Token:
         random_ids = (secrets.token_bytes(2) for _ in count())  # some tokens take no longer id
         free = (key_id for key_id in random_ids if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.ID: key_id}))
         name = "ML-DSA-44" if is_mldsa else "Ed25519"
-        parameters: dict[Attribute, Any] = {Attribute.EC_PARAMS: _CURVE}
+        forms: list[dict[Attribute, Any]] = [{Attribute.EC_PARAMS: curve} for curve in _CURVE_FORMS]
         if is_mldsa:
-            parameters = {Attribute.PARAMETER_SET: MLDSAParameterSet.ML_DSA_44}
-        try:
-            self._session.generate_keypair(
-                KeyType.ML_DSA if is_mldsa else KeyType.EC_EDWARDS,
-                id=self.uri.attributes.get("id") or next(free),
-                label=label,
-                store=True,
-                capabilities=MechanismFlag.SIGN | MechanismFlag.VERIFY,
-                mechanism=Mechanism.ML_DSA_KEY_PAIR_GEN if is_mldsa else Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
-                public_template=parameters,
-                private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
-            )
-        except PKCS11Error as error:
-            step = f"use a token that supports {name}"
-            if self._selector:
-                step = f"create an {name} key with the token's own tool and select it, or {step}"
-            why = (
-                "the mechanism is not supported"
-                if isinstance(error, MechanismInvalid)
-                else f"it reports {_format_error(error)}"
-            )
-            raise OperatingError("PKCS11-09", f"{self} cannot create an {name} key: {why}", step) from error
-        self.has_made_key = True
+            forms = [{Attribute.PARAMETER_SET: MLDSAParameterSet.ML_DSA_44}]
+        key_id = self.uri.attributes.get("id") or next(free)
+        errors = list[PKCS11Error]()
+        for parameters in forms:
+            try:
+                self._session.generate_keypair(
+                    KeyType.ML_DSA if is_mldsa else KeyType.EC_EDWARDS,
+                    id=key_id,
+                    label=label,
+                    store=True,
+                    capabilities=MechanismFlag.SIGN | MechanismFlag.VERIFY,
+                    mechanism=Mechanism.ML_DSA_KEY_PAIR_GEN if is_mldsa else Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
+                    public_template=parameters,
+                    private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
+                )
+            except PKCS11Error as error:
+                errors.append(error)
+            else:
+                self.has_made_key = True
+                return
+        step = f"use a token that supports {name}"
+        if self._selector:
+            step = f"create an {name} key with the token's own tool and select it, or {step}"
+        why = f"it reports {' and '.join(dict.fromkeys(map(_format_error, errors)))}"
+        if isinstance(errors[0], MechanismInvalid):
+            why = "the mechanism is not supported"
+        raise OperatingError("PKCS11-09", f"{self} cannot create an {name} key: {why}", step) from errors[0]
 
     def _refuse_several(self, keys: Sequence[Object], fact: str) -> NoReturn:
         names = [(key[Attribute.LABEL], key[Attribute.ID]) for key in keys]
@@ -350,6 +364,11 @@ class Token:
         source = self.uri.path("pin-source")
         if source is None and self._device.flags & TokenFlag.PROTECTED_AUTHENTICATION_PATH:
             return None
+        if (pin_file := find_pin_file(source)) is not None:
+            with suppress(OSError):  # `find_pin` says why
+                # The version is read first. If the file changes meanwhile, its new PIN is not taken for a failed one.
+                logins = self._logins or locate_user_record()
+                self._record = LoginRecord.of(logins, repr(_describe(self._device)), pin_file.stat())
         pin = find_pin(source, f"{self}{self._warn()}")
         if pin is None:
             step = f"run this in a terminal, or put the PIN into a file: {self.uri.option({'pin-source': 'FILE'})}"
@@ -362,8 +381,41 @@ class Token:
         if device.flags & TokenFlag.USER_PIN_LOCKED:
             refuse("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK)
         is_writable = not device.flags & TokenFlag.WRITE_PROTECTED
-        with self._token_errors():
-            return self._opened.enter_context(device.open(rw=is_writable, user_pin=self._pin or PROTECTED_AUTH))
+        pin = self._pin
+        with self._token_errors(), self._trying_pin():
+            return self._opened.enter_context(device.open(rw=is_writable, user_pin=pin or PROTECTED_AUTH))
+
+    @contextmanager
+    def _trying_pin(self) -> Generator[None]:
+        """Guard one use of a PIN from a file. It counts as failed until the block ends, in case the module crashes."""
+        record = self._record
+        if record is None:
+            yield  # a person has typed the PIN
+            return
+        with record.hold():
+            self._check_may_try(record.read())
+            record.write(Failure.UNCERTAIN)
+            try:
+                yield
+            except _WRONG_PIN:
+                record.write(Failure.REJECTED)
+                raise
+            record.write(None)
+
+    def _check_may_try(self, last: Failure | None) -> None:
+        flags = self._device.slot.get_token().flags
+        if flags & TokenFlag.USER_PIN_FINAL_TRY:
+            tool = ["pkcs11-tool", "--module", str(self.uri.path("module-path"))]
+            login = join_words([*tool, "--token-label", self._device.label, "--login", "--list-objects"])
+            fact = f"one more wrong PIN locks {self}, so a PIN from a file is not tried"
+            refuse("PKCS11-04", fact, f"type the right PIN once, which resets the count: {login}")
+        has_spent_try = bool(flags & TokenFlag.USER_PIN_COUNT_LOW)
+        step = "put the right PIN into its file; if it is right already, save the file again"
+        if last is Failure.REJECTED and (has_spent_try or not self._retries_pin):
+            refuse("PKCS11-04", f"wrong PIN for {self}, which is not tried again until its file changes", step)
+        if last is Failure.UNCERTAIN and has_spent_try:
+            fact = f"the last login to {self} failed, and it counts a wrong PIN, so it is not tried again"
+            refuse("PKCS11-04", fact, step)
 
     def _warn(self) -> str:
         is_last = self._device.slot.get_token().flags & TokenFlag.USER_PIN_FINAL_TRY
@@ -374,8 +426,7 @@ class Token:
         """Convert PKCS#11 errors to ``OperatingError``."""
         try:
             yield
-        except (PinIncorrect, PinInvalid, PinLenRange) as error:
-            self.has_rejected_pin = True
+        except _WRONG_PIN as error:
             raise OperatingError("PKCS11-04", f"wrong PIN for {self}{self._warn()}") from error
         except PinLocked as error:
             raise OperatingError("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK) from error

@@ -20,7 +20,7 @@ async def check_token_keys(config: NodeConfig, member: Member, network: str) -> 
     keys = find_token_keys(config, member, network)
     if keys is None:
         return "the token has no key of this epoch; keys move there by a rotation"
-    async with aclosing(TokenProcess()) as process:
+    async with aclosing(TokenProcess(retries_pin=True)) as process:
         await process.check(keys)
     fact = f"the token signs with {', '.join(purpose.value for purpose in keys.in_token)}"
     if not keys.in_files:
