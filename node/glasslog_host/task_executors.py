@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 import time
 from collections import deque
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 CONNECT_SECONDS = 10.0  # timeout for reaching a Dask scheduler
 POLL_SECONDS = 5.0  # interval at which a cluster's workers are counted
 NO_WORKERS_SECONDS = 60.0  # a cluster without workers may be about to replace its last one
+FIRST_WORKER_SECONDS = 3_600.0  # an adaptive cluster starts workers for its tasks, perhaps through a batch queue
 RESUBMIT_SECONDS = 600.0  # a worker may hang, and Dask may lose a result
 _PREFETCH_MAX = 512
 _ENCRYPTED = ("tls://", "wss://")
@@ -107,13 +109,15 @@ class ThreadExecutor:
 
 
 class ClusterExecutor:
-    """The workers of a Dask cluster, which may join and leave. ``patience`` is how long to wait with no workers."""
+    """The workers of a Dask cluster, which may join and leave.
 
-    def __init__(
-        self, dask: futures.Executor, count_threads: Callable[[], int], patience: float = NO_WORKERS_SECONDS
-    ) -> None:
+    ``patience`` is how long to wait with no workers. By default it is longer for the first worker than for a later one.
+    """
+
+    def __init__(self, dask: futures.Executor, count_threads: Callable[[], int], patience: float | None = None) -> None:
         self._dask, self._count_threads, self._patience = dask, count_threads, patience
         self._threads, self._polled_at = count_threads(), time.monotonic()
+        self._had_workers = self._threads > 0
 
     @property
     def prefetch(self) -> int:
@@ -144,6 +148,12 @@ class ClusterExecutor:
         except Exception:  # noqa: BLE001  an unreachable cluster has no workers
             self._threads = 0
         self._polled_at = time.monotonic()
+        self._had_workers |= self._threads > 0
+
+    def _find_patience(self) -> float:
+        if self._patience is not None:
+            return self._patience
+        return NO_WORKERS_SECONDS if self._had_workers else FIRST_WORKER_SECONDS
 
     def _wait[T](self, submit: Callable[[], futures.Future[T]], first: futures.Future[T]) -> T:
         from concurrent.futures import FIRST_COMPLETED, wait
@@ -153,9 +163,9 @@ class ClusterExecutor:
         while not (done := wait(attempts, POLL_SECONDS, FIRST_COMPLETED).done):
             self._poll()
             workers_seen_at = self._polled_at if self._threads else workers_seen_at
-            if self._polled_at - workers_seen_at > self._patience:
+            if self._polled_at - workers_seen_at > self._find_patience():
                 _refuse_lost_cluster()
-            if self._polled_at - began > RESUBMIT_SECONDS * 2 ** (len(attempts) - 1):
+            if self._threads and self._polled_at - began > RESUBMIT_SECONDS * 2 ** (len(attempts) - 1):
                 attempts.append(submit())
         if (future := done.pop()).cancelled():
             _refuse_lost_cluster()
@@ -173,13 +183,13 @@ def _refuse_lost_cluster() -> NoReturn:
 def open_cluster(
     address: str, *, patience: float | None = None, sends_secret: bool = False
 ) -> Generator[ClusterExecutor]:
-    """Connect to a Dask scheduler. ``patience`` is how long to wait without any worker; the default is a minute.
+    """Connect to a Dask scheduler. ``patience`` is as for ``ClusterExecutor``.
 
     With ``sends_secret``, tasks travel only over TLS, or to a scheduler and workers on the loopback interface.
 
     Raises:
-        OperatingError: EXTRA-01 if dask.distributed is not installed; CLUSTER-02 if the scheduler does not answer or
-            has no workers, or if a secret would cross a network in the clear.
+        OperatingError: EXTRA-01 if dask.distributed is not installed; CLUSTER-02 if the scheduler does not answer, or
+            if a secret would cross a network in the clear.
     """
     try:
         distributed: Any = import_module("distributed")  # only partly typed
@@ -199,12 +209,14 @@ def open_cluster(
         raise _explain_connection(address, error) from error
     with client:
         if not (workers := client.nthreads()):
-            refuse("CLUSTER-02", f"the cluster at {address} has no workers", "start some: dask worker")
+            where = " on this machine" if is_local_only else ""
+            logging.getLogger().warning("note: the cluster at %s has no workers yet; waiting for one%s", address, where)
         hosts = None
         if is_local_only:
             for worker in filterfalse(_is_loopback, workers):
                 _refuse_cleartext(worker)
-            hosts = sorted({str(urlsplit(worker).hostname) for worker in workers})  # also binds those that join later
+            # This also binds the workers that join later.
+            hosts = sorted({"127.0.0.1", *(str(urlsplit(worker).hostname) for worker in workers)})
 
         def count_threads() -> int:
             threads: dict[str, int] = client.nthreads()
@@ -213,7 +225,7 @@ def open_cluster(
             )
 
         dask = client.get_executor(pure=False, retries=2, workers=hosts)
-        yield ClusterExecutor(dask, count_threads, NO_WORKERS_SECONDS if patience is None else patience)
+        yield ClusterExecutor(dask, count_threads, patience)
 
 
 def _explain_connection(address: str, error: Exception) -> OperatingError:

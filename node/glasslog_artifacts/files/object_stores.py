@@ -15,6 +15,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from importlib import import_module
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 from urllib.parse import quote as quote_url
 from urllib.parse import unquote, urlsplit
@@ -32,6 +33,9 @@ BLOCK_BYTES = 8 << 20
 BLOCKS_AHEAD = 3
 CONNECTIONS = 32
 _ATTEMPTS = 3
+# botocore makes this many for each of s3fs's five, which outlasts about two minutes in which S3 scales up a prefix.
+_S3_ATTEMPTS = 7
+_HADOOP_MARKER = "_$folder$"
 _S3, _WEB = ("s3", "s3a"), ("http", "https")
 _VERSION_FIELDS = (
     "size",
@@ -64,6 +68,19 @@ _AWS_SETTINGS = (
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE; for a public bucket, FSSPEC_S3_ANON=true"
 )
 _AWS_WRITING = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE to credentials that may write there"
+_NO_CHECKSUMS = "if the store lacks AWS's checksum headers, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required"
+_OTHER_REGION = "set AWS_DEFAULT_REGION to the bucket's region"
+_STEP_BY_S3_CODE = {
+    "AuthorizationHeaderMalformed": _OTHER_REGION,
+    "ExpiredToken": "renew your AWS credentials, then run the command again",
+    "InvalidObjectState": "restore the object from its archive storage class, then run the command again",
+    "MissingContentLength": _NO_CHECKSUMS,
+    "NotImplemented": _NO_CHECKSUMS,
+    "PermanentRedirect": _OTHER_REGION,
+    "RequestTimeTooSkewed": "correct this machine's clock",
+    "SlowDown": "run the command again later, or with fewer --jobs or workers",
+    "XAmzContentSHA256Mismatch": _NO_CHECKSUMS,
+}
 
 
 @dataclass(eq=False)
@@ -87,6 +104,41 @@ class Store:
         """The maximum number of concurrent requests. Synchronous file systems (FTP, SFTP) have one connection."""
         return CONNECTIONS if self.system.async_impl else 1
 
+    def read_info(self, path: str) -> Mapping[str, Any]:
+        """Describe a file or a folder. This is the one place that decides what is absent, and what is a folder.
+
+        Raises:
+            FileNotFoundError: it is absent. Call this within ``explaining``, for the other errors of fsspec.
+        """
+        if not self.is_s3:
+            found: Mapping[str, Any] = self.system.info(path)
+            return found
+        try:
+            info: Mapping[str, Any] = self.system.info(path)
+        except PermissionError:
+            # S3 answers 403 for an absent key, unless the credentials may list the whole bucket.
+            if self._find_first_key(path) == path:
+                raise
+            raise FileNotFoundError(path) from None
+        if info["type"] == "file" and not info["size"] and self._find_first_key(f"{path}/") is not None:
+            return {**info, "type": "directory"}  # an empty object that marks a folder of the same name
+        return info
+
+    def is_absent(self, path: str) -> bool:
+        """Return whether there is neither a file nor a folder; raises OperatingError LOCATION-nn if that is unknown."""
+        with self.explaining("read", path.rpartition("/")[2]):
+            try:
+                self.read_info(path)
+            except FileNotFoundError:
+                return True
+        return False
+
+    def _find_first_key(self, prefix: str) -> str | None:
+        """Return the path of the first S3 object whose path has this prefix."""
+        bucket, _, key = prefix.partition("/")
+        listed = self.system.call_s3("list_objects_v2", Bucket=bucket, Prefix=key, MaxKeys=1, **self.system.req_kw)
+        return next((f"{bucket}/{each['Key']}" for each in listed.get("Contents", ())), None)
+
     @contextmanager
     def explaining(self, action: str, name: str | None = None) -> Generator[None]:
         """Convert fsspec exceptions to OperatingError, omitting their text if it could contain credentials."""
@@ -106,6 +158,8 @@ class Store:
         reason = f"HTTP {status}" if status else type(cause).__name__
         if not self.has_credentials and str(error) and self.scheme not in _WEB:
             reason = re.sub(r"\?[^\s'\"]+", "?***", str(error)).rstrip(".")[:300]
+        if (advice := _STEP_BY_S3_CODE.get(_find_s3_code(cause))) is not None:
+            return OperatingError("LOCATION-04", f"{failed}: {reason}", advice)
         if isinstance(error, PermissionError) or status in {401, 403} or "Credential" in type(error).__name__:
             settings = _AWS_WRITING if action == "write" else _AWS_SETTINGS
             return OperatingError("LOCATION-03", f"{failed}: {reason}", settings if self.scheme in _S3 else None)
@@ -341,6 +395,19 @@ class ObjectTree:
             self._listed = found
         return self._listed
 
+    def list_files(self) -> Mapping[str, StoredObject]:
+        """Return ``list_objects`` without the empty objects by which some tools mark a folder.
+
+        A dataset counts those as empty files, because its root must never change.
+        """
+        objects = self.list_objects()
+        folders = {str(folder) for name in objects for folder in PurePosixPath(name).parents}
+        return {
+            name: stored
+            for name, stored in objects.items()
+            if stored.size or not (name in folders or name.endswith(_HADOOP_MARKER))
+        }
+
     def list_siblings(self) -> list[str]:
         """Return the names of the other objects in the folder of a single object."""
         with self.store.explaining("list"):
@@ -427,7 +494,7 @@ def open_object(store: Store, path: str) -> ObjectReader:
     """Open one object for reading; raises OperatingError FILE-01 or LOCATION-nn."""
     name = path.partition("?")[0].rpartition("/")[2]
     with store.explaining("read", name):
-        return ObjectReader(_describe(store, path, name, store.system.info(path)))
+        return ObjectReader(_describe(store, path, name, store.read_info(path)))
 
 
 def open_tree(url: str, text: str) -> ObjectTree:
@@ -439,13 +506,7 @@ def open_tree(url: str, text: str) -> ObjectTree:
     store, path = connect(url, text)
     scheme = store.scheme
     with store.explaining("read"):
-        try:
-            info = store.system.info(path)
-        except PermissionError:
-            # Credentials that are limited to a prefix may list it, but may not ask for an object of the same name.
-            if scheme not in _S3 or not store.system.ls(f"{path}/", detail=False):
-                raise
-            info = {"type": "directory"}
+        info = store.read_info(path)
     name = (unquote(urlsplit(url).path) if scheme in _WEB else path).rstrip("/").rpartition("/")[2]
     has_slash = (urlsplit(url).path if scheme in _WEB else url).endswith("/")  # a signature may end in a slash too
     if scheme in _WEB and (has_slash or not name or info.get("size") is None):
@@ -483,7 +544,10 @@ def _connect(url: str, scheme: str, text: str) -> tuple[Any, str]:
         options: dict[str, Any] = {"use_listings_cache": False, "skip_instance_cache": True}
         if scheme in _S3:
             configured = fsspec.config.conf.get("s3", {}).get("config_kwargs", {})
-            options["config_kwargs"] = {"max_pool_connections": CONNECTIONS, **configured}
+            retries: dict[str, object] = {"mode": "adaptive"}
+            if "AWS_MAX_ATTEMPTS" not in os.environ:
+                retries["total_max_attempts"] = _S3_ATTEMPTS
+            options["config_kwargs"] = {"max_pool_connections": CONNECTIONS, "retries": retries, **configured}
         if scheme in _WEB:
             # A signature covers the URL's exact spelling, so neither it nor a redirect's target may be encoded again.
             configured = fsspec.config.conf.get(scheme, {}).get("client_kwargs", {})
@@ -520,6 +584,15 @@ def _find_status(error: BaseException) -> int | None:
     except TypeError, KeyError:
         status = getattr(error, "status", None)
         return status if isinstance(status, int) else None
+
+
+def _find_s3_code(error: BaseException) -> str:
+    """Return the error code of a botocore exception, such as ``SlowDown``; an empty text for any other."""
+    response: Any = getattr(error, "response", None)
+    try:
+        return str(response["Error"]["Code"])
+    except TypeError, KeyError:
+        return ""
 
 
 def _changed(name: str) -> OperatingError:

@@ -256,7 +256,7 @@ def _list(
         return None
 
     if not isinstance(path := location.storage, Path):
-        objects = {name: stored for name, stored in path.list_objects().items() if not name.startswith(f"{_IGNORED}/")}
+        objects = {name: stored for name, stored in path.list_files().items() if not name.startswith(f"{_IGNORED}/")}
         return {name: stored for name, stored in objects.items() if check(name, stored.require_file)}
     try:
         root = Path(os.path.realpath(path, strict=True))

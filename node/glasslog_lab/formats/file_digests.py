@@ -146,7 +146,7 @@ def _list_files(files: Location) -> Iterator[tuple[str, Path | StoredObject]]:
     """Yield a location's regular files by relative name, following only Hugging Face cache links."""
     found: Iterable[tuple[str, Path | StoredObject]]
     if not isinstance(storage := files.storage, Path):
-        found = ((name, stored) for name, stored in storage.list_objects().items() if stored.is_regular)
+        found = ((name, stored) for name, stored in storage.list_files().items() if stored.is_regular)
     elif files.is_folder:
         paths = (path for path in sorted(storage.rglob("*")) if path.is_file())
         paths = (path for path in paths if not path.is_symlink() or is_blob_link(storage, path))

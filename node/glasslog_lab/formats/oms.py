@@ -325,7 +325,7 @@ def _list(location: Location, serialization: Serialization, out: set[Path]) -> l
         prefixes = tuple(f"{name}/" for name in ignored)
         return [
             (check_name(name, location.text), stored.require_file())
-            for name, stored in root.list_objects().items()
+            for name, stored in root.list_files().items()
             if not (location.is_folder and f"{name}/".startswith(prefixes))
         ]
     if not root.is_dir():

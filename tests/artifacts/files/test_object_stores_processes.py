@@ -18,6 +18,7 @@ import pytest
 from glasslog_artifacts import progress
 from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
+from glasslog_artifacts.datasets.index.index_location import StoreUrl, exists
 from glasslog_artifacts.files import object_stores
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.files.locations import Where, resolve
@@ -185,6 +186,32 @@ def test_read_only_credentials_for_one_prefix_suffice(s3: S3Server, monkeypatch:
     assert location.read_file("glasslog.proof", 3) is None
     with pytest.raises(OperatingError, match="LOCATION-03 cannot write"):
         location.write_file("glasslog.proof", b"abc")
+
+
+def test_an_absent_key_is_absent_for_credentials_of_one_prefix(s3: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """AWS answers 403 there, and SeaweedFS 404."""
+    s3.write(f"s3://{BUCKET}/limited/present", b"1")
+    call = type(s3.client)._call_s3
+
+    async def deny_reading(system: Any, method: str, *arguments: Any, **request: Any) -> Any:
+        if method in ("head_object", "get_object"):
+            raise PermissionError("Forbidden")
+        return await call(system, method, *arguments, **request)
+
+    monkeypatch.setattr(type(s3.client), "_call_s3", deny_reading)
+    absent, present = (StoreUrl(f"s3://{BUCKET}/limited/{name}") for name in ("pre", "present"))
+    assert (exists(absent), absent.is_folder(), absent.list_sizes()) == (False, False, {})
+    with pytest.raises(OperatingError, match="LOCATION-03"):
+        exists(present)
+
+
+def test_folder_markers_are_no_files_of_a_model(memory: Any, tmp_path: Path) -> None:
+    """SeaweedFS has real folders, so it cannot store an object with a folder's name."""
+    folder = write_model(tmp_path / "model")
+    files = {path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    for name, data in {"sub dir": b"", "sub dir_$folder$": b"", "gone_$folder$": b"", **files}.items():
+        memory.store[f"/model/{name}"] = import_module("fsspec.implementations.memory").MemoryFile(data=data)
+    assert describe("memory://model") == describe(folder)
 
 
 def write_dataset(folder: Path, form: str) -> None:

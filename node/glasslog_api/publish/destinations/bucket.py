@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from importlib import import_module
-from typing import Any
 
 from glasslog_api.publish.destinations.base import ReleaseCopy, find_copied
 from glasslog_artifacts.files.locations import Location, mask_credentials, resolve
-from glasslog_artifacts.files.object_stores import Store
+from glasslog_artifacts.files.object_stores import connect
 from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_artifacts.weights.model_files import Progress
 from glasslog_host.errors import OperatingError, refuse
@@ -31,10 +29,7 @@ class BucketDestination:
                 raise
         if self._existing is not None and not self._existing.is_folder:
             refuse("PUBLISH-10", f"{self.text} is an object, not a prefix", "give --to an unused prefix")
-        scheme, _, self._path = self.text.partition("://")
-        fsspec: Any = import_module("fsspec")
-        system = fsspec.filesystem("s3", use_listings_cache=False, skip_instance_cache=True)
-        self._store = Store(system, scheme.lower(), self.text, has_credentials=False)
+        self._store, self._path = connect(self.text, self.text)
 
     def check(self, release: ReleaseCopy) -> None:
         """Refuse a prefix with objects that are in the way."""

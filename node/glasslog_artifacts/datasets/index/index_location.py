@@ -68,6 +68,10 @@ class StoreUrl:
                 listing = store.system.find(path, detail=True)
             except FileNotFoundError:  # an absent folder is merely empty
                 refuse("FILE-01", f"the bucket of {store.text} does not exist", "create it, or name another --index")
+            except PermissionError:
+                if not store.is_absent(path):
+                    raise
+                return {}
         return {name.rpartition("/")[2]: info["size"] for name, info in listing.items()}
 
     def is_folder(self) -> bool:
@@ -75,7 +79,7 @@ class StoreUrl:
         store, path = self.connect()
         with store.explaining("read", self.name):
             try:
-                return bool(store.system.info(path)["type"] == "directory")
+                return bool(store.read_info(path)["type"] == "directory")
             except FileNotFoundError:
                 return False
 
@@ -157,7 +161,7 @@ def read_range(location: IndexLocation, offset: int, size: int) -> bytes:
     except OperatingError as error:
         if error.code == "FILE-05":  # the status for a range that begins after the end
             return b""
-        if error.code == "FILE-01":
+        if error.code == "FILE-01" or (error.code == "LOCATION-03" and store.is_absent(path)):
             refuse("FILE-01", f"cannot read {location}: it does not exist", "check the bucket and the path")
         raise
 

@@ -48,6 +48,17 @@ def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, mo
         assert said[0].startswith("resuming an earlier run")
 
 
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+def test_a_cluster_that_starts_workers_only_for_tasks_is_waited_for(caplog: pytest.LogCaptureFixture) -> None:
+    distributed = pytest.importorskip("distributed")
+    options = {"processes": False, "protocol": "tcp", "host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}
+    with distributed.LocalCluster(n_workers=0, threads_per_worker=1, **options) as adaptive:
+        adaptive.adapt(minimum=0, maximum=1)
+        with task_executors.open_cluster(adaptive.scheduler_address, sends_secret=True) as executor:
+            assert executor.start(abs, -1)() == 1
+    assert "has no workers yet" in caplog.text
+
+
 class Worker(Executor):
     """Stands in for Dask: does each task at once, after ``change`` has had its bytes."""
 
