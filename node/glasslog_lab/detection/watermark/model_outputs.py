@@ -213,16 +213,18 @@ def _read_completion(
     prompt: str, choice: Mapping[str, Any], usage: Mapping[str, Any], request: Mapping[str, Any] | None
 ) -> Output:
     raw: str = choice["text"] or ""
-    numbered: list[dict[str, Any] | None] = choice.get("prompt_logprobs") or []  # vLLM's
-    if numbered:
+    told = _read_logprobs(choice, 0, raw)
+    is_generated = 0 < len(told) <= (read_number(usage.get("completion_tokens")) or 0)
+    is_echoed = raw.startswith(prompt) and not is_generated and (request is None or request.get("echo"))
+    # vLLM adds the numbered form to every echo. Only the tokens' text means the same under another tokenizer.
+    numbered: list[dict[str, Any] | None] = choice.get("prompt_logprobs") or []
+    if numbered and not (is_echoed and told):
         places = [
             TopLogprobs("", None, {int(name): _read_logprob(entry["logprob"]) for name, entry in (place or {}).items()})
             for place in numbered
         ]
         return Output(prompt, raw, raw.removeprefix(prompt), places, is_echo=True)
-    told = _read_logprobs(choice, 0, raw)
-    is_generated = 0 < len(told) <= (read_number(usage.get("completion_tokens")) or 0)
-    if raw.startswith(prompt) and not is_generated and (request is None or request.get("echo")):
+    if is_echoed:
         return Output(prompt, raw, raw.removeprefix(prompt), told, is_echo=bool(told))
     return Output(prompt, raw, raw, _read_logprobs(choice, len(prompt), raw))
 
@@ -279,12 +281,20 @@ def _name(entry: Mapping[str, Any]) -> str | int:
 
 
 def _find_offsets(tokens: Sequence[str], before: int, text: str) -> Iterator[int | None]:
-    """Yield each token's character offset in prompt plus output, or None if its text is not found."""
-    at = 0
+    """Yield each token's character offset in prompt plus output, or None if its text is not found.
+
+    The joined tokens differ from the text by special tokens, by parts of characters, and by the space that
+    SentencePiece puts before the first word. A token that is not found may still stand for as many characters.
+    """
+    at, unmatched = 0, 0
     for token in tokens:
-        found = text.find(token, at, at + len(token) + _OFFSET_TOLERANCE)
-        yield None if found < 0 else before + found
-        at = at if found < 0 else found + len(token)
+        found = text.find(token, at, at + unmatched + len(token) + _OFFSET_TOLERANCE)
+        if found < 0:
+            unmatched += len(token)
+            yield None
+        else:
+            at, unmatched = found + len(token), 0
+            yield before + found
 
 
 def _read_logprob(value: Any) -> float:  # noqa: ANN401 - any JSON

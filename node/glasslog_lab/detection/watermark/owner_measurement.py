@@ -155,6 +155,7 @@ class OwnerExamination:
     def _require_matches(self, known: NDArray[np.bool_]) -> None:
         if (share := self._measure_share(known)) < _MATCHED_SHARE_MIN:
             raise UnmatchedError(f"the suspect's tokens match the plan's at only {int(100 * share)}% of the positions")
+        self._note(f"the suspect's tokens match the plan's at {int(100 * share)}% of the positions")
 
     def _measure_share(self, known: NDArray[np.bool_]) -> float:
         """Return the share of positions with two known candidates, because one alone shows no preference."""

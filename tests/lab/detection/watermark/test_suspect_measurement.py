@@ -28,7 +28,7 @@ from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.api_client import ApiEndpoint, collect_outputs
 from glasslog_lab.detection.watermark.measurement_plan import attest_plan, read_plan
-from glasslog_lab.detection.watermark.model_outputs import read_usable_outputs
+from glasslog_lab.detection.watermark.model_outputs import read_output, read_usable_outputs
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.sealing.vault import Vault
 from support.command_line import invoke
@@ -230,6 +230,22 @@ def tell(text: str) -> dict[str, Any]:
     """Log-probabilities word by word."""
     words = [text[one.start() : one.end()] for one in re.finditer(r" ?\w+", text)]
     return {"tokens": words, "top_logprobs": [{word: -1.0, " so": -2.0} for word in words]}
+
+
+@pytest.mark.parametrize("first", ["The", "Notwithstanding"])
+def test_an_echo_of_vllm_is_read_by_its_text_whatever_its_first_word(first: str) -> None:
+    """vLLM adds the numbered form to every echo, and SentencePiece a start token and a leading space."""
+    prompt, tokens = f"{first} rain it fell", ["<s>", f" {first}", " rain", " it", " fell", " so"]
+    choice = {
+        "text": f"{prompt} so",
+        "logprobs": {"tokens": tokens, "top_logprobs": [None, *({token: -1.0} for token in tokens[1:])]},
+        "prompt_logprobs": [None, *({"7": {"logprob": -1.0, "decoded_token": token}} for token in tokens[1:-1])],
+    }
+    output = read_output(prompt, {"choices": [choice], "usage": {"completion_tokens": 1}}, request={"echo": True})
+    assert output.is_echo
+    assert [(each.token, each.start) for each in output.told] == [
+        (token, choice["text"].index(token)) for token in tokens[2:]
+    ]
 
 
 def test_log_probabilities_of_texts_are_asked_for_first_kept_and_asked_for_once(tmp_path: Path) -> None:
