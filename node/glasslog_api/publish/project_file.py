@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,7 +11,7 @@ from typing import cast
 from glasslog_artifacts.files.locations import is_url
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small, write_atomically
-from glasslog_host.text_files import TextError, decode_text, parse_table, quote
+from glasslog_host.text_files import TextError, parse_table, quote
 
 PROJECT_NAME = "glasslog.toml"
 _BYTES_MAX = 1 << 20
@@ -78,40 +77,45 @@ class Project:
 
     def describe_dataset(self, location: str) -> dict[str, str]:
         """Return what the file declares about a dataset, given as an absolute path or a URL."""
-        keys = {self._normalize(location)}
-        if location.startswith("hf://"):  # a run pins the commit, and the file need not
-            keys.add(location.partition("@")[0])
-        tables = [dict(facts) for key, facts in self.datasets.items() if self._normalize(key) in keys]
-        found = tables[0] if tables else dict[str, str]()
+        key = self._find_key(location)
+        found = {} if key is None else dict(self.datasets[key])
         return found | ({"facts": str(self.path.parent / found["facts"])} if "facts" in found else {})
 
     def remember_dataset(self, location: str, facts: Mapping[str, str]) -> bool:
         """Add the facts that a dataset's TOML table lacks to the project file; return whether it was written."""
+        from glasslog_host.files.toml_editing import edit_toml, open_table  # most publications save nothing
+
         known = self.describe_dataset(location)
-        path = Path(location)
-        is_inside = not is_url(location) and path.is_relative_to(self.path.parent)
-        key = path.relative_to(self.path.parent).as_posix() if is_inside else location
-        text = decode_text(read_small(self.path, _BYTES_MAX)) if self.path.exists() else ""
-        heading = f"[datasets.{_to_toml(key)}]\n"
-        added = [(name, value if name in _FLAGS else _to_toml(value)) for name, value in facts.items()]
-        lines = "".join(f"{name} = {value}\n" for name, value in added if name not in known)
-        if not lines or (known and heading not in text):
+        missing = {name: value for name, value in facts.items() if name not in known}
+        added = {name: value == "true" if name in _FLAGS else value for name, value in missing.items()}
+        if not added:
             return False
-        before = text.rstrip() + "\n\n" if text else ""
-        data = (text.replace(heading, heading + lines, 1) if known else before + heading + lines).encode()
+        key = self._choose_key(location)
+        data = read_small(self.path, _BYTES_MAX) if self.path.exists() else b""
         try:
-            self.datasets = self._parse(self.path, data).datasets
-        except OperatingError:  # the file has its datasets in an inline table, which cannot be extended
-            return False
+            data = edit_toml(data, lambda project: open_table(project, "datasets", key).update(added))
+        except TextError:
+            return False  # the answers still apply to this publication
+        self.datasets = self._parse(self.path, data).datasets
         write_atomically(self.path, data)
         return True
 
+    def _find_key(self, location: str) -> str | None:
+        """Return the key of the first table that describes a dataset."""
+        wanted = {self._normalize(location)}
+        if location.startswith("hf://"):  # a run pins the commit, and the file need not
+            wanted.add(location.partition("@")[0])
+        return next((key for key in self.datasets if self._normalize(key) in wanted), None)
+
+    def _choose_key(self, location: str) -> str:
+        if (key := self._find_key(location)) is not None:
+            return key
+        path = Path(location)
+        is_inside = not is_url(location) and path.is_relative_to(self.path.parent)
+        return path.relative_to(self.path.parent).as_posix() if is_inside else location
+
     def _normalize(self, location: str) -> str:
         return location.rstrip("/") if is_url(location) else os.path.realpath(self.path.parent / location)
-
-
-def _to_toml(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)
 
 
 def _read_table(path: Path, name: str, value: object) -> Mapping[str, object]:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json as json_format
-import re
 import secrets
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -20,8 +19,10 @@ from glasslog_cli.output import print_error, print_json, print_result, print_tex
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, write_atomically, write_private
 from glasslog_host.files.locks import hold_lock
+from glasslog_host.files.toml_editing import Table, edit_toml, open_table
 from glasslog_host.node_address import parse_config_file, read_config_file
 from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import TextError
 from glasslog_node.api.token_store import FRESH_SECONDS, hash_token
 from glasslog_node.config import DEFAULT_TOKEN, SCOPES, NamedToken, list_tokens, load_http, parse_tokens
 
@@ -31,8 +32,6 @@ FileOption = Annotated[
 ]
 TokenName = Annotated[str, typer.Argument(help="The token's name, as the audit log shows it.")]
 _HERE = Path("config.toml")
-_TOKEN_HEADER = re.compile(rb"\s*\[\[\s*http\s*\.\s*tokens\s*\]\]")
-_HEADER = re.compile(rb"\s*\[")
 
 _SCOPE_HELP = (
     f"What the token may do: {', '.join(SCOPES)}. A validator's submit token can log results that refuse a model."
@@ -57,10 +56,8 @@ def add(
     secret = f"glt_{secrets.token_urlsafe(32)}"
     fields: dict[str, Any] = {"name": name, "hash": hash_token(secret.encode()), "scopes": sorted(set(scope))}
     fields |= {} if requests_per_minute is None else {"requests_per_minute": requests_per_minute}
-    lines = ["[[http.tokens]]", *(f"{key} = {json_format.dumps(value)}" for key, value in fields.items())]
     if expires is not None:
         fields["expires"] = parse_expiry(expires)
-        lines.append(f"expires = {fields['expires'].isoformat()}")
     path = _list_files(config, file)[0]
     try:
         (token,) = parse_tokens({"http": {"tokens": [fields]}}, path)
@@ -71,8 +68,7 @@ def add(
         if not is_new and any(other.name == name for other in _read_tokens(config, file)):
             refuse("ACCESS-08", f"a token named {name} already exists", "choose another name, or revoke it first")
         before = b"" if is_new else read_config_file(path)
-        after = (before + b"\n" * (2 - before.endswith(b"\n")) if before else b"") + "\n".join([*lines, ""]).encode()
-        _check_edit(path, before, after, [*_split(before, path)[1], fields])
+        after = _edit(path, before, partial(_append_token, fields))
         if output is not None:
             write_private(output, f"{secret}\n".encode())
         try:
@@ -96,14 +92,10 @@ def revoke(name: TokenName, config: NodeOption = _HERE, file: FileOption = None,
         step = "write a new secret to http.token_file, or set http.token_scopes = []"
         refuse("ACCESS-08", "the default token is not a named token", step)
     for path in _list_files(config, file):
-        if all(token.get("name") != name for token in _split(read_config_file(path), path)[1]):
+        if all(token.get("name") != name for token in _list_tables(path)):
             continue
         with _editing(path):
-            before = read_config_file(path)
-            tokens = _split(before, path)[1]
-            after = _remove_tables(before, {at for at, token in enumerate(tokens) if token.get("name") == name})
-            _check_edit(path, before, after, [token for token in tokens if token.get("name") != name])
-            write_atomically(path, after)
+            write_atomically(path, _edit(path, read_config_file(path), partial(_remove_tokens, name)))
         print_result({"name": name, "file": str(path)}, [f"removed the token {name} from {path}"], json=json)
         return
     step = format_command("node", "token", "list", **({"node": config} if file is None else {"file": file}))
@@ -156,33 +148,36 @@ def _editing(path: Path) -> Generator[None]:
     time.sleep(FRESH_SECONDS)
 
 
-def _split(data: bytes, path: Path) -> tuple[dict[str, Any], list[dict[str, Any]]]:
-    """Return a file's other settings, and its tokens."""
-    table = parse_config_file(data, path)
+def _list_tables(path: Path) -> list[dict[str, Any]]:
+    """Return a file's tokens unvalidated, so that a mistake in one does not keep another from being revoked."""
+    table = parse_config_file(read_config_file(path), path)
     try:
-        return table, [dict(token) for token in table.setdefault("http", {}).pop("tokens", [])]
+        return [dict(token) for token in table.get("http", {}).get("tokens", [])]
     except AttributeError, TypeError, ValueError:
         refuse("ACCESS-09", f"http.tokens in {path} is not a list of tables")
 
 
-def _remove_tables(data: bytes, places: set[int]) -> bytes:
-    """Remove the ``[[http.tokens]]`` tables at these positions, but keep their comment lines."""
-    kept, count, is_removed = list[bytes](), 0, False
-    for line in data.splitlines(keepends=True):
-        if _TOKEN_HEADER.match(line):
-            is_removed, count = count in places, count + 1
-        elif _HEADER.match(line):
-            is_removed = False
-        if not is_removed or line.lstrip().startswith(b"#"):
-            kept.append(line)
-    return b"".join(kept)
+def _append_token(fields: dict[str, Any], config: Table) -> None:
+    http = open_table(config, "http")
+    if http.get("tokens"):
+        http["tokens"].append(fields)
+    else:
+        http["tokens"] = [fields]
 
 
-def _check_edit(path: Path, before: bytes, after: bytes, tokens: list[dict[str, Any]]) -> None:
-    """Refuse an edit unless the result has exactly these tokens, and every other setting unchanged."""
+def _remove_tokens(name: str, config: Table) -> None:
+    tokens = config["http"]["tokens"]
+    for position in reversed(range(len(tokens))):
+        if tokens[position].get("name") == name:
+            del tokens[position]
+    if not tokens:
+        del config["http"]["tokens"]
+    if not config["http"]:
+        del config["http"]
+
+
+def _edit(path: Path, data: bytes, change: Callable[[Table], object]) -> bytes:
     try:
-        is_exact = _split(after, path) == (_split(before, path)[0], tokens)
-    except OperatingError:
-        is_exact = False
-    if not is_exact:
-        refuse("ACCESS-09", f"{path} was not changed, because its tokens are not plain [[http.tokens]] tables")
+        return edit_toml(data, change)
+    except TextError as error:
+        refuse("ACCESS-09", f"{path} was not changed, because it {error.fact}", error.next_step)

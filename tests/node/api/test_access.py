@@ -117,10 +117,19 @@ def test_configuration_without_scopes_lets_the_default_token_only_submit(config:
     assert [token.scopes for token in open_store(config).tokens.listed] == [["submit"]]
 
 
+@pytest.mark.parametrize("form", ["tokens = [{%s}]", "tokens = [\n  {%s},  # ours\n]"])
+def test_tokens_in_an_inline_array_are_added_and_revoked(config: Path, form: str) -> None:
+    config.write_text(HEAD + form % ", ".join(make_table("a").strip().splitlines()[1:]) + "\n")
+    commands.add("b", ["submit"], config=config)
+    commands.revoke("a", config)
+    assert [token.name for token in open_store(config).tokens.named] == ["b"]
+
+
 def test_commands_keep_comments_and_store_only_the_hash(config: Path) -> None:
-    config.write_text(before := f"{HEAD}{make_table('a')}# About logs.\n[log]\nlevel = 'info'\n")
+    logs = "[log]  # About logs.\nlevel = 'info'\n"
+    config.write_text(HEAD + make_table("a") + logs)
     commands.add("b", ["submit"], "90d", 60, output := config.with_name("b.token"), config)
-    assert config.read_text().startswith(before)
+    assert config.read_text().startswith(HEAD + make_table("a"))
     assert output.stat().st_mode & 0o777 == 0o600
     assert output.read_text().strip() not in config.read_text()
     with pytest.raises(OperatingError, match="ACCESS-08"):
@@ -128,7 +137,7 @@ def test_commands_keep_comments_and_store_only_the_hash(config: Path) -> None:
     with pytest.raises(OperatingError, match="CONFIG-05 scopes"):
         commands.add("c", ["root"], config=config)
     commands.revoke("a", config)
-    assert config.read_text().startswith(before.replace(make_table("a"), ""))
+    assert (config.read_text().startswith(HEAD), config.read_text().endswith(logs)) == (True, True)
     assert open_store(config).tokens.find(output.read_bytes().strip()) == load_http(config).tokens[0]
 
 

@@ -1,5 +1,7 @@
 """Adding peers to a configuration file changes nothing else in it (Y3)."""
 
+import json
+import tomllib
 from dataclasses import replace
 
 import pytest
@@ -39,8 +41,17 @@ def test_a_peer_is_added_once_and_ends_running_on_demand(path):
     assert (config.on_demand, config.network.listen) == (False, "0.0.0.0:7001")
     assert config.network.peers == {"new.example": "new.example:7001"}
     assert config.network.keys == {"new.example": CARD.member.network_key.hex()}
-    assert "\n# The private API.\n[http]\n" in path.read_text()
+    assert all(comment in path.read_text() for comment in ("# Ours.\n", "# The private API.\n"))
     assert not add_peers(path, [CARD], "0.0.0.0:7001")
+
+
+@pytest.mark.parametrize(
+    "peers", ["peers = {}", 'peers."old.example" = "old.example:1"', '[ network . "peers" ] # all']
+)
+def test_a_peer_is_added_to_a_table_in_any_form(path, peers):
+    path.write_text(CONFIG.replace("[network.peers]", peers))
+    assert add_peers(path, [CARD], None)
+    assert load_config(path).network.peers["new.example"] == "new.example:7001"
 
 
 def test_a_newer_card_replaces_the_address(path):
@@ -54,9 +65,9 @@ def test_a_newer_card_replaces_the_address(path):
     [
         (CONFIG, "no port", "CONFIG-05"),
         (CONFIG, "127.0.0.1:8001", "CONFIG-06"),
-        (CONFIG.replace("[network.peers]", "peers = {}"), None, "CONFIG-22"),
+        (json.dumps(tomllib.loads(CONFIG)), None, "CONFIG-22"),
     ],
-    ids=["invalid", "contradictory", "inline table"],
+    ids=["invalid", "contradictory", "JSON"],
 )
 def test_a_refused_edit_leaves_the_file_alone(path, text, listen, code):
     path.write_text(text)
