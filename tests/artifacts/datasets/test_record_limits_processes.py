@@ -168,6 +168,7 @@ def test_texts_that_pyarrow_expands_at_once_are_refused_under_a_cap(tmp_path: Pa
     arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     rows = arrow.table({"text": ["x" * (4 << 20)] * 16})
     options = {"use_dictionary": False, "column_encoding": "DELTA_BYTE_ARRAY", "write_statistics": False}
+    options["data_page_size"] = 1 << 30  # each page begins with a whole text
     parquet.write_table(arrow.concat_tables([rows] * 24), tmp_path / "a.parquet", compression="zstd", **options)
     assert measure(tmp_path / "a.parquet", memory_max=800 << 20)[0] == "DATA-16"
 
