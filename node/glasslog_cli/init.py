@@ -22,6 +22,7 @@ from glasslog_cli.verdicts import describe_operator
 from glasslog_host.contexts import Context, check_name, edit_contexts, is_same_node
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis
+from glasslog_host.files.user_folders import find_user_folder
 from glasslog_host.keys.checkpoint_keys import open_for_new_keys, parse_token_uri
 from glasslog_host.keys.governance_key import open_governance
 from glasslog_host.keys.pkcs11_uri import TokenUri
@@ -68,7 +69,7 @@ def command(  # noqa: PLR0913 - a command's options
     check_name(name)
     _check_packages()
     uri = None if checkpoint_keys is None else _read_token_uri(checkpoint_keys)
-    home = Path(os.path.abspath(folder or _find_data_home() / "glasslog" / name))  # noqa: PTH100  keeps links
+    home = Path(os.path.abspath(folder or _find_data_home() / name))  # noqa: PTH100  keeps links
     context = Context(node=str(home / "config.toml"), log=str(home / "data"), policy=str(home / "policy"))
     if restore:
         if jurisdiction is not None or governance is not None:
@@ -198,9 +199,8 @@ def _check_packages() -> None:
 
 def _find_data_home() -> Path:
     """Return the user's data folder. The working directory may be a repository or a model, where keys would leak."""
-    for candidate in (os.environ.get("XDG_DATA_HOME", ""), os.path.expanduser("~/.local/share")):  # noqa: PTH111  raises nothing
-        if Path(candidate).is_absolute():
-            return Path(candidate)
+    if (folder := find_user_folder("XDG_DATA_HOME", "~/.local/share")) is not None:
+        return folder
     return refuse("INIT-02", "neither XDG_DATA_HOME nor HOME is an absolute path", "name a folder with --folder DIR")
 
 

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple, cast
 from glasslog.text.pasted_text import clean_value
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, write_private
+from glasslog_host.files.user_folders import find_config_folder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.text_files import TextError, parse_table, plain_lines, quote
 
@@ -260,16 +261,9 @@ def using_default_policy(policy: Setting | None) -> Generator[None]:
 
 
 def find_contexts_file() -> Path | None:
-    """Return the path of the user's contexts file; None if the user has no home folder.
-
-    Relative paths in the environment are ignored: they would lead into the working directory.
-    """
-    folders = (
-        os.environ.get("XDG_CONFIG_HOME", ""),
-        os.environ.get("APPDATA", "") if os.name == "nt" else "",
-        os.path.expanduser("~/.config"),  # noqa: PTH111 - Path.expanduser raises if there is no home folder
-    )
-    return next((Path(folder, "glasslog", "contexts.json") for folder in folders if Path(folder).is_absolute()), None)
+    """Return the path of the user's contexts file; None if the user has no home folder."""
+    folder = find_config_folder()
+    return folder and folder / "contexts.json"
 
 
 def check_name(name: str) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from hashlib import sha256
@@ -12,6 +11,7 @@ from typing import Any
 
 from glasslog.publishers.registry import Credit
 from glasslog.trust.policy import Policy
+from glasslog_host.files.user_folders import find_user_folder
 from glasslog_reader.searching.log_entry import Entry
 
 _SUFFIX = ".v1"  # the format's version, so that releases with different formats keep separate files
@@ -95,13 +95,8 @@ def read_remembered_entries(policy: Policy) -> list[Entry]:
 
 def locate_states(origin: str, log_keys: Iterable[Iterable[bytes]]) -> list[Path]:
     """Return the state file for each set of log keys; none if the user has no home folder."""
-    folders = (
-        os.environ.get("XDG_STATE_HOME", ""),
-        os.environ.get("LOCALAPPDATA", "") if os.name == "nt" else "",
-        os.path.expanduser("~/.local/state"),  # noqa: PTH111  raises nothing
-    )
-    folder = next((Path(each, "glasslog", "seen") for each in folders if Path(each).is_absolute()), None)
+    folder = find_user_folder("XDG_STATE_HOME", "~/.local/state", "LOCALAPPDATA")
     if folder is None:
         return []
     names = {sha256(b"".join([origin.encode(), *sorted(keys)])).hexdigest()[:32] for keys in log_keys}
-    return [folder / f"{name}{_SUFFIX}" for name in sorted(names)]
+    return [folder / "seen" / f"{name}{_SUFFIX}" for name in sorted(names)]

@@ -15,10 +15,10 @@ from enum import Enum
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog_host.contexts import find_contexts_file
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_read, cannot_write, write_atomically
 from glasslog_host.files.locks import hold_lock
+from glasslog_host.files.user_folders import find_config_folder
 
 
 class Failure(Enum):
@@ -83,8 +83,8 @@ def locate_node_record(data: Path) -> Path:
 
 def locate_user_record() -> Path:
     """Return the record for commands that act for no node. Raises OperatingError PKCS11-04 without a home folder."""
-    contexts = find_contexts_file()
-    if contexts is None:
+    folder = find_config_folder()
+    if folder is None:
         fact = "a rejected PIN cannot be recorded, because neither XDG_CONFIG_HOME nor HOME is an absolute path"
         refuse("PKCS11-04", fact, "set one of them, or leave out pin-source and type the PIN")
-    return contexts.with_name("logins")
+    return folder / "logins"

@@ -1,0 +1,24 @@
+"""Find glasslog's folder among the user's configuration, state or data."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+
+def find_user_folder(variable: str, default: str, on_windows: str = "") -> Path | None:
+    """Return glasslog's folder under an XDG variable, a Windows one or a default; None without a home folder.
+
+    Relative paths are ignored: they lead into the working directory, which may be a repository or a download.
+    """
+    folders = (
+        os.environ.get(variable, ""),
+        os.environ.get(on_windows, "") if os.name == "nt" else "",
+        os.path.expanduser(default),  # noqa: PTH111 - Path.expanduser raises if there is no home folder
+    )
+    return next((Path(folder, "glasslog") for folder in folders if Path(folder).is_absolute()), None)
+
+
+def find_config_folder() -> Path | None:
+    """Return the folder of the user's contexts; None if the user has no home folder."""
+    return find_user_folder("XDG_CONFIG_HOME", "~/.config", "APPDATA")
