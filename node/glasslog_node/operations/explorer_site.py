@@ -155,6 +155,8 @@ class ExplorerIndexUpdater:
         self._command = [
             sys.executable,
             "-P",
+            "-X",
+            "lazy_imports=all",  # it reads the store, and needs few of the modules that the store's writer imports
             "-m",
             "glasslog_node.operations.explorer_indexer",
             str(data),

@@ -7,15 +7,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
 from glasslog.encoding.codec import Value
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.ledger.entry import STATEMENT_START, DecodedEntry, read_entry
-from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import SMALL, Range
+from glasslog.search_index.text_cache import WordCache
 
 _HEADER = b"glasslog/search-names/v1\n"
 _NAME_MAX = 255
@@ -32,6 +31,7 @@ _KINDS = {
 _MAY_HAVE_NAMES = re.compile("|".join(_KINDS).encode())
 _BETWEEN_LETTERS = re.compile(r"(?<=[A-Za-z])[-_ .](?=[A-Za-z])")
 _AROUND_PACKAGE = re.compile(r"^pkg:[^/]*/([^@]*).*", re.DOTALL)
+_WORDS = WordCache(str)
 
 
 class Named(NamedTuple):
@@ -51,7 +51,8 @@ def find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
     """Return ``read_named`` of a leaf, given the result of ``read_entry``."""
     if entry is None or not leaf.startswith(STATEMENT_START):
         return None
-    inner, type_uri = entry[1], _field(entry[1], "predicateType")
+    inner = entry[1]
+    type_uri = _field(inner, "predicateType")
     if is_envelope := type_uri == ENVELOPE_TYPE:
         inner = _field(inner, "predicate")
         type_uri = _field(inner, "predicateType")
@@ -61,12 +62,16 @@ def find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
     # A restated lineage is no claim of the member who logged it (PB10).
     if _field(predicate, "format") == "restated":
         return None
-    stated = [
+    organisation = _field(predicate, "organisation")
+    stated = (
         _field(subjects[0] if isinstance(subjects, list) and subjects else None, "name"),
-        *(_field(predicate, name) for name in ("name", "purl", "identifier")),
-        *(_field(_field(predicate, "organisation"), name) for name in ("name", "domain")),
-    ]
-    names = dict.fromkeys(name[:_NAME_MAX] for name in stated if isinstance(name, str) and name)
+        _field(predicate, "name"),
+        _field(predicate, "purl"),
+        _field(predicate, "identifier"),
+        _field(organisation, "name"),
+        _field(organisation, "domain"),
+    )
+    names = {name[:_NAME_MAX]: None for name in stated if isinstance(name, str) and name}
     return Named(_KINDS[type_uri], tuple(names), is_envelope or _KINDS[type_uri] == "publisher")
 
 
@@ -81,16 +86,12 @@ def join_words(text: str) -> str:
 
 def list_name_words(named: Named) -> set[str]:
     """Return the words of the names, as written and joined, without a package URL's type and version."""
-    return set[str]().union(*(_split_name(_strip_package(name)) for name in named.names))
+    names = [_strip_package(name) for name in named.names]
+    return _WORDS.convert_words([*names, *map(join_words, names)])
 
 
 def _strip_package(name: str) -> str:
     return package[1] if (package := _AROUND_PACKAGE.match(name)) else name
-
-
-@lru_cache(1024)  # a model attestation and its release repeat a name
-def _split_name(name: str) -> frozenset[str]:
-    return frozenset(word for text in {name, join_words(name)} for word in list_words(text))
 
 
 def list_name_paths(span: Range) -> list[str]:

@@ -7,7 +7,7 @@ version changes an index.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from enum import IntEnum
 from hashlib import sha256
 
@@ -118,20 +118,23 @@ def find_searchable(statement: Map, fields_max: int = _UNLIMITED) -> tuple[list[
     """Return a statement's names, the digests of its subjects, and the digests in its predicate.
 
     ``fields_max`` is an upper bound on the number of fields named ``digest``. The search ends when it has that many.
+    The indexer runs these loops for most values of every leaf, and ``type`` is faster than ``isinstance``.
     """
     names: list[str] = []
     subject_fields: list[Value] = []
     subjects = statement.get("subject")
-    for subject in subjects if isinstance(subjects, list) else ():
-        if isinstance(subject, dict):
-            if isinstance(name := subject.get("name"), str):
+    for subject in subjects if type(subjects) is list else ():
+        if type(subject) is dict:
+            name = subject.get("name")
+            if type(name) is str:
                 names.append(name)
             if "digest" in subject:
                 subject_fields.append(subject["digest"])
     predicate = statement.get("predicate")
-    if not isinstance(predicate, dict):
+    if type(predicate) is not dict:
         return names, _list_digests(subject_fields), []
-    if isinstance(name := predicate.get("name"), str):
+    name = predicate.get("name")
+    if type(name) is str:
         names.append(name)
     predicate_fields = _find_digest_fields(predicate, fields_max - len(subject_fields))
     return names, _list_digests(subject_fields), _list_digests(predicate_fields)
@@ -141,16 +144,15 @@ def _find_digest_fields(predicate: Map, fields_max: int) -> list[Value]:
     """Return the values of all fields named ``digest``, at any depth.
 
     The search is breadth-first, so it usually ends before it enters a long list, such as a loss curve.
-    The indexer runs this loop for most values of every leaf, and ``type`` is faster than a failing ``isinstance``.
     """
     fields: list[Value] = []
-    containers: list[Iterable[Value]] = [[predicate]]
+    containers: list[Map | list[Value]] = [[predicate]]
     for container in containers:  # grows during the loop
         if len(fields) >= fields_max:
             break
-        for value in container:
+        for value in container.values() if type(container) is dict else container:
             if type(value) is dict:
-                containers.append(value.values())
+                containers.append(value)
                 if "digest" in value:
                     fields.append(value["digest"])
             elif type(value) is list:
@@ -162,10 +164,11 @@ def _list_digests(fields: list[Value]) -> list[bytes]:
     """Return the digests in ``digest`` fields (J3)."""
     found: list[bytes] = []
     for field in fields:
-        if isinstance(field, dict):
-            for digest in field.values():
-                if isinstance(digest, bytes) and digest:
+        if type(field) is dict:
+            for algorithm in field:  # faster than ``values`` for so small a map
+                digest = field[algorithm]
+                if type(digest) is bytes and digest:
                     found.append(digest)
-                elif isinstance(digest, str) and digest:
+                elif type(digest) is str and digest:
                     found.append(bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode())
     return found
