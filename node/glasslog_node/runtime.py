@@ -64,8 +64,10 @@ from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import verify_ed25519
 from glasslog.encoding.statement import encode_statement
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry import Member
+from glasslog.ledger.lookup_keys import LookupKeys
 from glasslog.ledger.membership import Membership
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog_host.errors import OperatingError, RequestError, refuse
@@ -316,7 +318,7 @@ class Runtime:
         for effect in effects:
             self._rate_limiter.record_request(effect)
             if isinstance(effect, Persist):
-                self._keep_lookup_keys(effect)
+                self._keep_validated_keys(effect)
             if isinstance(effect, EpochEnded | RollbackDetected) and self.author is not None:
                 self.author.leave()  # before the record is queued, so that no block is closed after it
         intent = find_transition_cosign(effects)
@@ -325,10 +327,15 @@ class Runtime:
         elif not self.token.is_ending:  # nothing may overtake the effects that end the epoch
             self._queue(effects, None if intent is None else self._sign(intent))
 
-    def _keep_lookup_keys(self, effect: Persist) -> None:
+    def _keep_validated_keys(self, effect: Persist) -> None:
         for record in effect.records:
-            if isinstance(record, HeldBlock) and record.lookup_keys and self.index is not None:
-                self.index.known_keys.add(record.ref, record.lookup_keys)
+            if isinstance(record, HeldBlock) and record.lookup_keys:
+                self.keep_lookup_keys(record.ref, record.lookup_keys)
+
+    def keep_lookup_keys(self, ref: Ref, keys: Sequence[LookupKeys]) -> None:
+        """Give the search index the keys of a block's entries, so that it need not decode them."""
+        if self.index is not None:
+            self.index.known_keys.add(ref, keys)
 
     def _queue(self, effects: Sequence[Effect], last_line: CosignatureMade | None) -> None:
         if last_line is not None:

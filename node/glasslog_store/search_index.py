@@ -285,11 +285,13 @@ def _rows_of(span: Span, pace: Callable[[int], object], known_keys: Sequence[Loo
         return []
     keys = _decode_keys(span.bundle, pace) if known_keys is None else known_keys
     rows = [(_AUTHORS, span.ref.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1))]
+    partition = b""
     for index, (predicate, subjects) in enumerate(keys, span.first_index):
         at = schema.u64(index)
         if predicate is not None:
             rows.append((_PREDICATES, predicate + at))
-        partition = _name_partition(_SMALL, index // _SMALL_LEAVES)
+        if not partition or index % _SMALL_LEAVES == 0:
+            partition = _name_partition(_SMALL, index // _SMALL_LEAVES)
         rows += [(_SUBJECTS, partition + subject + at) for subject in subjects]
     if known_keys is not None:
         pace(span.leaves)

@@ -393,17 +393,19 @@ async def test_a_third_party_s_signed_statement_is_logged_byte_for_byte_and_prov
         assert verified.number == 1
 
 
-async def test_validator_indexes_a_peer_s_block_without_decoding_it_again(
-    testnet: testnets.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("is_own", [False, True])
+async def test_node_indexes_a_block_without_decoding_it_again(
+    testnet: testnets.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_own: bool
 ) -> None:
     async with running(testnet, [node.name for node in testnet.nodes], MemoryHub()) as nodes:
-        lab, validator = nodes[testnet.labs[0].name], nodes[testnet.validators[0].name]
+        lab = nodes[testnet.labs[0].name]
+        node = lab if is_own else nodes[testnet.validators[0].name]
         with closing(SearchIndex(tmp_path / "index")) as index:
-            validator.index = index
+            node.index = index
             await publish(lab, 1)
-            await reach([validator], published(lab))
+            await reach([node], published(lab))
             monkeypatch.delattr(search_index, "_decode_keys")
-            index.catch_up(validator.store)
+            index.catch_up(node.store)
             assert index.by_author(lab.name) != []
 
 

@@ -50,7 +50,7 @@ def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: I
 
 def mentions_member_only(batch: Batch) -> bool:
     """Return whether a member-only type occurs anywhere in a batch, so that authorisation has to decode it."""
-    return MEMBER_ONLY.search(b"".join(batch.statements)) is not None
+    return any(map(MEMBER_ONLY.search, batch.statements))
 
 
 def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
@@ -63,12 +63,14 @@ def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
     if not is_signed and not mentions_member_only(batch):
         return
     encoded = batch.items.decode_all()
-    for position, item in enumerate(encoded[: batch.items.valid_count]):
-        if is_signed or MEMBER_ONLY.search(item):
-            value: object = _read_payload(item) if is_signed else batch.items.statement(position)
+    for position, inspection in enumerate(batch.items.inspections):
+        if inspection is not None:
+            stated = inspection.predicate_type
+        else:
+            value = _read_payload(encoded[position]) if is_signed else None
             stated = str(cast("dict[object, object]", value).get("predicateType")) if isinstance(value, dict) else ""
-            if match := MEMBER_ONLY.fullmatch(stated.encode("utf-8", "replace")):
-                yield position, match[1].decode()
+        if match := MEMBER_ONLY.fullmatch(stated.encode("utf-8", "replace")):
+            yield position, match[1].decode()
 
 
 def _read_payload(signed: bytes) -> object:

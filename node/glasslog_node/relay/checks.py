@@ -22,7 +22,7 @@ from glasslog.encoding.codec import Map
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import GateError
-from glasslog.gate.submission_check import Gate
+from glasslog.gate.submission_check import GATE
 from glasslog.ledger.entry import Member
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
@@ -82,7 +82,6 @@ class RelayChecks:
 
     def __init__(self, state: RelayState) -> None:
         self.state = state
-        self._gate = Gate()  # the process's own gate belongs to the event loop
         self._thread = trio.CapacityLimiter(1)
 
     def read_terms(self) -> tuple[Member, Rules]:
@@ -168,7 +167,7 @@ class RelayChecks:
         inner = [codec.encode(entry.statement) for entry, _ in items if isinstance(entry, VerifiedEnvelope)]
         try:
             if not request.as_is:
-                self._gate.check(inner or request.statements, request.waivers)
+                GATE.check(inner or request.statements, request.waivers)
         except GateError as error:
             raise PresubmissionError(error) from error
         return items

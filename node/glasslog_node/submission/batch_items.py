@@ -1,22 +1,35 @@
-"""Decode and validate the statements of a batch once, for authorisation, validation and the pre-submission check."""
+"""Decode and validate the statements of a batch once, and derive from each all that the node needs.
+
+No decoded statement is kept. It can take 64 times its size, and is quickest to read while the processor has it cached.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import cast
+from typing import NamedTuple, cast
 
-import cbor2
 lazy import trio  # `log submit` imports this module, also in installations without the extra `node`
 
-from glasslog.encoding.statement import Statement, read_statement
+from glasslog.encoding.statement import check_fields, read_statement
 from glasslog.errors import DecodeError
+from glasslog.gate.rejections_and_waivers import Fault
+from glasslog.gate.submission_check import find_statement_faults
 from glasslog.ledger.entry import SIGNED_START
-from glasslog.rule_versions import NEWEST
+from glasslog.ledger.lookup_keys import LookupKeys, derive_lookup_keys
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 
-SLICE_BYTES = 64 << 10  # decoded without a pause: about 3 ms, or ten times that if every byte is an item
-KEPT_ITEMS_MAX = 1 << 18  # fields and list items of a batch; the densest take 64 times their size when decoded
+SLICE_BYTES = 64 << 10  # read without a pause: about 8 ms with the pre-submission check, more if every byte is an item
 _OTHER_STARTS = SIGNED_START, SEALED_ITEM[:1]
+
+
+class Inspection(NamedTuple):
+    """What the node needs of a valid statement. ``rules_error`` says why the log's older rules refuse it."""
+
+    predicate_type: str
+    lookup_keys: LookupKeys
+    rules_error: DecodeError | None
+    faults: Sequence[Fault]  # of the pre-submission check, if ``BatchItems.prepare`` has asked for that
 
 
 class BatchItems:
@@ -34,13 +47,20 @@ class BatchItems:
         self.refusal: tuple[int, DecodeError] | None = None
         self._split = split
         self._must_split = False
-        self._statements: list[Statement | None] = []  # None also for one that did not fit into memory
-        self._items = 0
+        self._rules = NEWEST
+        self._is_checked = False
+        self.inspections: list[Inspection | None] = []  # None for a Signed Statement or a sealed item
+
+    def prepare(self, rules: Rules, *, is_checked: bool) -> None:
+        """Set the log's rules, and whether to run the pre-submission check. After a change, decoding starts again."""
+        if (rules, is_checked) != (self._rules, self._is_checked):
+            self._rules, self._is_checked = rules, is_checked
+            self.inspections, self.refusal = [], None
 
     @property
     def valid_count(self) -> int:
         """The number of items, from the first, that have been decoded or skipped."""
-        return len(self._statements)
+        return len(self.inspections)
 
     def decode_slice(self) -> bool:
         """Decode the next few items, and return whether any are left.
@@ -52,13 +72,13 @@ class BatchItems:
             self.encoded = self._split()
             self._split, self._must_split = None, False
         size = 0
-        while self.refusal is None and (position := len(self._statements)) < len(self.encoded):
+        while self.refusal is None and (position := len(self.inspections)) < len(self.encoded):
             if size >= SLICE_BYTES:
                 return True
             item = self.encoded[position]
             size += len(item)
             try:
-                self._statements.append(self._decode(item))
+                self.inspections.append(self._inspect(item))
             except DecodeError as error:
                 if self._split is not None:
                     self._must_split = True
@@ -66,12 +86,19 @@ class BatchItems:
                 self.refusal = position, error
         return False
 
-    def _decode(self, item: bytes) -> Statement | None:
+    def _inspect(self, item: bytes) -> Inspection | None:
         if item.startswith(_OTHER_STARTS):
             return None
-        statement, items = read_statement(item, NEWEST)
-        self._items += items
-        return statement if self._items <= KEPT_ITEMS_MAX else None
+        statement, _ = read_statement(item, NEWEST)
+        rules_error = None
+        if self._rules is not NEWEST:
+            try:
+                check_fields(statement, self._rules)
+            except DecodeError as error:
+                rules_error = error.with_traceback(None)  # whose frames would keep the statement
+        faults = find_statement_faults(statement) if self._is_checked and rules_error is None else ()
+        predicate_type = cast("str", statement["predicateType"])
+        return Inspection(predicate_type, derive_lookup_keys(item, statement), rules_error, faults)
 
     def decode_all(self) -> Sequence[bytes]:
         """Decode the remaining items, and return ``encoded``, which is then certainly cut in the right places.
@@ -90,10 +117,3 @@ class BatchItems:
                 await trio.to_thread.run_sync(self.decode_slice, abandon_on_cancel=True)
             else:
                 await trio.lowlevel.checkpoint()
-
-    def statement(self, position: int) -> Statement | None:
-        """Return the statement at a position below ``valid_count``; None for a Signed Statement or a sealed item."""
-        statement = self._statements[position]
-        if statement is None and not self.encoded[position].startswith(_OTHER_STARTS):
-            return cast("Statement", cbor2.loads(self.encoded[position]))
-        return statement

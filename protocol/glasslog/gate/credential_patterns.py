@@ -158,14 +158,17 @@ _FORMATS = (
 # Thirty bytes in base64 are no common digest, so this key is recognised without a name. Lines of PEM are left alone.
 _FORTY = re.compile(r"(?:^|(?<=[ ,\"']))(?=[^a-z]{0,39}[a-z])(?=[^A-Z]{0,39}[A-Z])[A-Za-z0-9+/]{40}(?=$|[ ,\"'])")
 _FORTY_NOISE = 0.4
-# Every text with a finding has one of these: a long word, a sign between name and value, an option.
-_LIKELY = re.compile("(?<![A-Za-z0-9_.+/~%=-])[A-Za-z0-9_.+/~%=-]{14}|[:=]|--| -p")
+_LONG_WORD_MIN = 14
+_LONG_WORD = re.compile(f"[A-Za-z0-9_.+/~%=-]{{{_LONG_WORD_MIN}}}")
 _REDACTED = "***"
 
 
 def may_hold_secret(text: str) -> bool:
     """Return whether a text might contain a secret. This pre-filter is much faster than ``redact``."""
-    return _LIKELY.search(text) is not None
+    # Every text with a finding has a sign between name and value, an option, or a long word.
+    if ":" in text or "=" in text or "--" in text or " -p" in text:
+        return True
+    return len(text) >= _LONG_WORD_MIN and _LONG_WORD.search(text) is not None
 
 
 def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
@@ -175,25 +178,33 @@ def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
     """
     found: list[Credential] = []
     lowered = text.lower()
-
-    def remove(pattern: re.Pattern[str], classify: Callable[[re.Match[str]], Credential | None], text: str) -> str:
-        def replace(match: re.Match[str]) -> str:
-            if (credential := classify(match)) is None:
-                return match[0]
-            found.append(credential)
-            return _REDACTED
-
-        return pattern.sub(replace, text)
-
-    text = remove(_TOKEN, _classify_token, text)
+    has_long_word = _LONG_WORD.search(text) is not None  # times and versions have none
+    if has_long_word:
+        text = _remove(_TOKEN, _classify_token, text, found)
     for kind, needs, pattern in _FORMATS:
         if needs in lowered:
-            text = remove(_compile(pattern), partial(_classify_format, kind), text)
+            text = _remove(_compile(pattern), partial(_classify_format, kind), text, found)
     if _SOUNDS.search(lowered):
         text = _redact_assignments(text, found)
     if role is not None and not (found and role == "password") and _fits(role, text):
         return _REDACTED, [*found, Credential(f"a {role}")]
-    return remove(_FORTY, _classify_forty, text), found
+    if has_long_word:
+        text = _remove(_FORTY, _classify_forty, text, found)
+    return text, found
+
+
+def _remove(
+    pattern: re.Pattern[str], classify: Callable[[re.Match[str]], Credential | None], text: str, found: list[Credential]
+) -> str:
+    """Mask the matches that ``classify`` takes for secrets, and add those to ``found``."""
+
+    def replace(match: re.Match[str]) -> str:
+        if (credential := classify(match)) is None:
+            return match[0]
+        found.append(credential)
+        return _REDACTED
+
+    return pattern.sub(replace, text)
 
 
 def _classify_token(match: re.Match[str]) -> Credential | None:

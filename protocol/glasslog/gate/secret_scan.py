@@ -17,8 +17,6 @@ from glasslog.gate.credential_patterns import Credential, Role, may_hold_secret,
 from glasslog.gate.rejections_and_waivers import Place
 from glasslog.limits import CBOR_DEPTH_MAX
 
-type _Found = tuple[Place, Credential]
-
 _DEPTH_MAX = 3
 _NAME_SEARCHED_MAX = 300  # a longer name is not shown: searching it for each finding below it would take quadratic time
 _STEP_CHARACTERS_MAX = 60
@@ -32,13 +30,49 @@ _DER_KEY = re.compile(
     re.DOTALL,
 )
 _TITLES = ("name", "key", "Name", "Key")  # {"name": "HF_TOKEN", "value": "..."}
-VALUE_NAMES = frozenset(("value", "Value"))  # the fields that a title names
+_VALUE_NAMES = frozenset(("value", "Value"))  # the fields that a title names
 _JWK_SECRETS = ("d", "k")  # RFC 7518, 6.2.2 to 6.4.1
+_TEXTLESS = frozenset((int, float, bool, bytes, type(None)))
+_NO_ROLES: Mapping[object, Role | None] = {}
+_HARMLESS_SIZE_MAX, _ENTRY_SIZE = 2 << 20, 100  # a size counts characters, and a fixed amount for each object
+
+
+class _Harmless:
+    """The field names and texts in which the scan has recently found no secret, so that it need not search them again.
+
+    ``roles`` has the kind of secret that each name suggests, by its parent's name. ``texts`` has each text, in a pair
+    with its role if it has one. Both are emptied when they get too large. Any thread may use them.
+    """
+
+    def __init__(self) -> None:
+        self.roles: dict[str, dict[object, Role | None]] = {}
+        self.texts: set[str | tuple[str, Role]] = set()
+        self._size = 0
+
+    def add_name(self, name: str, parent: str, role: Role | None) -> None:
+        self._make_room(len(name) + len(parent) + _ENTRY_SIZE)
+        self.roles.setdefault(parent, {})[name] = role
+
+    def add_text(self, text: str, role: Role | None) -> None:
+        self._make_room(len(text))
+        self.texts.add(text if role is None else (text, role))
+
+    def _make_room(self, size: int) -> None:
+        if self._size > _HARMLESS_SIZE_MAX:
+            self.roles.clear()
+            self.texts.clear()
+            self._size = 0
+        self._size += size + _ENTRY_SIZE
+
+
+_HARMLESS = _Harmless()
 
 
 def search(value: object, place: Place = ()) -> Iterator[tuple[Place, Credential]]:
-    """Yield every suspected key, token or password in a value, with its path."""
-    return _search(value, place, "", None, _DEPTH_MAX)
+    """Return every suspected key, token or password in a value, with its path."""
+    scan = _Scan(place, _DEPTH_MAX)
+    scan.search(value, "", None)
+    return iter(scan.found)
 
 
 def search_text(text: str, role: Role | None = None) -> Credential | None:
@@ -46,24 +80,98 @@ def search_text(text: str, role: Role | None = None) -> Credential | None:
     return next(iter(_search_text(text, role, _DEPTH_MAX)), None)
 
 
-def _search(value: object, place: Place, name: str, role: Role | None, depth: int) -> Iterator[_Found]:
-    """Scan the value of the field ``name`` for secrets; ``role`` is the kind of secret that the name suggests.
+class _Scan:
+    """A scan of one value, which adds its secrets to ``found``. Encoded texts are decoded ``depth`` more times."""
 
-    Encoded texts are decoded ``depth`` more times.
-    """
-    if isinstance(value, str):
-        yield from _identify(_search_text(value, role, depth), value, place)
-    elif len(place) > CBOR_DEPTH_MAX:
-        return  # only JSON inside a text is nested deeper, and that was searched as a text
-    elif isinstance(value, Mapping):
-        yield from _search_fields(cast("Mapping[object, object]", value), place, name, depth)
-    elif isinstance(value, list):
-        items = cast("list[object]", value)
+    __slots__ = ("_depth", "_path", "found")
+
+    def __init__(self, place: Place, depth: int) -> None:
+        self.found: list[tuple[Place, Credential]] = []
+        self._path = [*place]  # of the current value; a tuple for each value would double the time
+        self._depth = depth
+
+    def search(self, value: object, name: str, role: Role | None) -> None:
+        """Scan the value of the field ``name``; ``role`` is the kind of secret that the name suggests."""
+        if isinstance(value, str):
+            self._search_text(value, role)
+        elif isinstance(value, list):
+            self._search_items(cast("list[object]", value), name, role)
+        elif isinstance(value, Mapping):
+            self._search_fields(cast("Mapping[object, object]", value), name)
+
+    def _search_text(self, text: str, role: Role | None) -> None:
+        if role is None and not may_hold_secret(text):
+            return  # this test costs less than remembering the text
+        if (text if role is None else (text, role)) in _HARMLESS.texts:
+            return
+        if credentials := _search_text(text, role, self._depth):
+            self._add(credentials, text)
+        elif self._depth == _DEPTH_MAX:
+            _HARMLESS.add_text(text, role)
+
+    def _search_items(self, items: list[Any], name: str, role: Role | None) -> None:
+        path = self._path
+        if len(path) > CBOR_DEPTH_MAX:
+            return  # only JSON inside a text is nested deeper, and that was searched as a text
+        path.append(0)
         for index, item in enumerate(items):
-            yield from _search(item, (*place, index), name, role or find_argument_role(items, index), depth)
+            path[-1] = index
+            if type(item) is dict:  # its own names decide the roles
+                self._search_fields(item, name)
+            elif type(item) not in _TEXTLESS:
+                self.search(item, name, role or _find_argument_role(items, index))
+        path.pop()
+
+    def _search_fields(self, fields: Mapping[Any, Any], parent: str) -> None:
+        path = self._path
+        if len(path) > CBOR_DEPTH_MAX:
+            return
+        path.append("")
+        roles = _HARMLESS.roles.get(parent, _NO_ROLES)  # this table only grows, whatever other threads do
+        for name in fields:  # faster than ``items`` for the small maps that most are
+            value = fields[name]
+            if name in roles:
+                role = roles[name]
+                path[-1] = title = name
+            else:
+                title, role = self._read_name(fields, str(name), parent)
+                if name in _JWK_SECRETS and "kty" in fields and isinstance(value, str) and value:
+                    self._add([Credential("a private key")], value)
+                    continue
+
+            # The commonest kinds are handled here, because a call for each would double the time.
+            kind = type(value)
+            if kind is str:
+                if role is not None or value not in _HARMLESS.texts:
+                    self._search_text(value, role)
+            elif kind is dict:
+                self._search_fields(value, title)
+            elif kind not in _TEXTLESS:
+                self.search(value, title, role)
+        path.pop()
+
+    def _read_name(self, fields: Mapping[Any, Any], name: str, parent: str) -> tuple[str, Role | None]:
+        """Move to a field and scan its name. Return what names its value, and the role that this suggests."""
+        self._path[-1] = name
+        if credentials := _search_text(name, None, self._depth):
+            self._add(credentials, name)
+        if name in _VALUE_NAMES:
+            stated = next((fields[key] for key in _TITLES if key in fields), None)
+            title = stated if isinstance(stated, str) else name
+            return title, names_secret(title, parent)
+        role = names_secret(name, parent)
+        if not credentials and self._depth == _DEPTH_MAX and name not in _JWK_SECRETS:  # those depend on their map
+            _HARMLESS.add_name(name, parent, role)
+        return name, role
+
+    def _add(self, credentials: list[Credential], text: str) -> None:
+        """Bind each suspected secret to the whole text that contains it, so that its waiver covers no other text."""
+        place, digest = tuple(self._path), sha256(text.encode(errors="surrogatepass")).hexdigest()
+        for number, credential in enumerate(credentials):
+            self.found.append((place, credential._replace(identity=f"{digest}/{number}")))
 
 
-def find_argument_role(items: list[object], index: int) -> Role | None:
+def _find_argument_role(items: list[object], index: int) -> Role | None:
     """Return the kind of secret that preceding items suggest for a list item: ``--token X``, ``wandb login X``."""
     before, item = items[index - 1] if index else None, items[index]
     if not isinstance(before, str) or "=" in before or (isinstance(item, str) and item.startswith("--")):
@@ -78,38 +186,6 @@ def find_argument_role(items: list[object], index: int) -> Role | None:
     return "token" if role in ("password", "secret") else role  # it may as well be a list of words
 
 
-def find_title(fields: Mapping[Any, object]) -> str | None:
-    """Return the text that names a map's ``value`` field, if the map has such a text."""
-    title = next((fields[key] for key in _TITLES if key in fields), None)
-    return title if isinstance(title, str) else None
-
-
-def is_jwk_secret(fields: Mapping[Any, object], name: str) -> bool:
-    """Return whether a map is a JSON Web Key, and ``name`` is one of its private fields."""
-    return name in _JWK_SECRETS and "kty" in fields
-
-
-def _search_fields(fields: Mapping[object, object], place: Place, parent: str, depth: int) -> Iterator[_Found]:
-    """Scan a map. ``structure_cache`` must give each field the same name and role as this function does."""
-    title = find_title(fields)
-    for key, value in fields.items():
-        name = str(key)
-        here = (*place, name)
-        yield from _identify(_search_text(name, None, depth), name, here)
-        if is_jwk_secret(fields, name) and isinstance(value, str) and value:
-            yield from _identify([Credential("a private key")], value, here)
-            continue
-        name = title if title is not None and name in VALUE_NAMES else name
-        yield from _search(value, here, name, names_secret(name, parent), depth)
-
-
-def _identify(found: list[Credential], text: str, place: Place) -> Iterator[_Found]:
-    """Bind each suspected secret to the whole text that contains it, so that its waiver covers no other text."""
-    digest = sha256(text.encode(errors="surrogatepass")).hexdigest() if found else ""
-    for number, credential in enumerate(found):
-        yield place, credential._replace(identity=f"{digest}/{number}")
-
-
 def _search_text(text: str, role: Role | None, depth: int) -> list[Credential]:
     if role is None and not may_hold_secret(text):
         return []
@@ -120,10 +196,12 @@ def _search_text(text: str, role: Role | None, depth: int) -> list[Credential]:
 def _search_inside(text: str, depth: int) -> list[Credential]:
     if text.lstrip()[:1] in ("{", "[", '"'):
         with suppress(ValueError, RecursionError):
-            return [found for _, found in _search(json.loads(text), (), "", None, depth)]
+            scan = _Scan((), depth)
+            scan.search(json.loads(text), "", None)
+            return [credential for _, credential in scan.found]
     if "%" in text and (plain := _PERCENT.sub(lambda match: chr(int(match[1], 16)), text)) != text:
         return _search_text(plain, None, depth)
-    return [found for match in _BASE64.finditer(text) for found in _search_base64(match[0], depth)]
+    return [found for encoded in _BASE64.findall(text) for found in _search_base64(encoded, depth)]
 
 
 def _search_base64(text: str, depth: int) -> list[Credential]:

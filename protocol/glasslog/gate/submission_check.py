@@ -1,15 +1,16 @@
 """Check attestations before submission for schema violations, misspelt names, malformed digests and secrets.
 
-Results are cached by structure (specs/protocol/attestations.md, V11 and V12).
+The rules are V11 and V12 of specs/protocol/attestations.md.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache, partial
 from typing import Any, cast
 
 import cbor2
@@ -21,13 +22,15 @@ from glasslog.encoding.statement import Statement, check_statement, decode_state
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
 from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
-from glasslog.gate.structure_cache import StructureCache
 from glasslog.limits import CBOR_DEPTH_MAX
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
+
+type _Check = Callable[[Value, str, list[Fault]], None]
+"""A function that is given a value and its path, and adds the value's faults to a list."""
 
 _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")
 _BY_NAME = {uri.split(":")[-2]: uri for uri in BY_TYPE}
@@ -41,121 +44,169 @@ _PUBLIC_FIELDS = {
 _MAP = 5  # the CBOR major type of a statement
 
 
-def check_predicate(statement: Statement) -> Iterator[Fault]:
-    """Yield the faults in a statement's predicate, if its type is one of glasslog's or a typo of one."""
+def _check_predicate(statement: Statement, faults: list[Fault]) -> None:
+    """Add the faults in a statement's predicate, if its type is one of glasslog's or a typo of one."""
     stated = str(statement["predicateType"])
-    if stated in BY_TYPE:
-        yield from _check_record(BY_TYPE[stated], statement.get("predicate", {}), "predicate")
+    if (record := BY_TYPE.get(stated)) is not None:
+        _prepare_record_check(cast("Any", record))(statement.get("predicate", {}), "predicate", faults)
         return
     found = _OUR_TYPE.fullmatch(stated)
     name = None if found is None else found[1] if found[1] in _BY_NAME else find_near(found[1], _BY_NAME)
     meant = find_near(stated, BY_TYPE) if name is None else _BY_NAME[name]
     if meant is not None and (found is None or name is not None):
         fact = f"predicateType {format_field_name(stated)} is not a glasslog type (did you mean {meant}?)"
-        yield Fault("GATE-04", "predicateType", fact)
+        faults.append(Fault("GATE-04", "predicateType", fact))
 
 
-def check_field_names(statement: Statement) -> Iterator[Fault]:
-    """Yield a fault for each typo of a top-level field or of a subject's ``name``, since readers would ignore it."""
-    yield from _check_names(statement, _MEMBERS, "")
+def _check_field_names(statement: Statement, faults: list[Fault]) -> None:
+    """Add a fault for each typo of a top-level field or of a subject's ``name``, since readers would ignore it."""
+    _check_names(statement, _MEMBERS, "", faults)
     subjects = statement["subject"]
     for index, subject in enumerate(subjects if isinstance(subjects, list) else ()):
         if isinstance(subject, dict) and "name" not in subject:
-            yield from _check_names(subject, ("name",), f"subject[{index}].")
+            _check_names(subject, ("name",), f"subject[{index}].", faults)
 
 
-def _check_names(members: Map, known: tuple[str, ...], path: str) -> Iterator[Fault]:
-    for name in members:
-        near = find_near(str(name), known)
-        if near is not None:
-            place = path + format_field_name(str(name))
-            yield Fault("GATE-04", place, f"{place} is not declared (did you mean {near}?)")
+def _check_names(fields: Map, known: Collection[str], prefix: str, faults: list[Fault]) -> list[str]:
+    """Add a fault for each typo of a known name, and return the names that were meant."""
+    meant: list[str] = []
+    for name in fields:
+        if name not in known and (near := find_near(str(name), known)) is not None:
+            place = prefix + format_field_name(str(name))
+            faults.append(Fault("GATE-04", place, f"{place} is not declared (did you mean {near}?)"))
+            meant.append(near)
+    return meant
 
 
-def _check_record(record: type[Any], value: Value, path: str) -> Iterator[Fault]:
-    if not isinstance(value, dict):
-        yield Fault("GATE-01", path, f"{path} is not an object")
-        return
-    members = {member.name: member for member in list_members(record)}
-    meant = {str(name): find_near(str(name), members) for name in value if name not in members}
-    for name, near in meant.items():
-        if near is not None:
-            place = f"{path}.{format_field_name(name)}"
-            yield Fault("GATE-04", place, f"{place} is not declared (did you mean {near}?)")
-    sound = not any(meant.values())
-    for name, member in members.items():
-        if name in value:
-            for fault in _check_member(member.kind, value[name], path + member.step):
-                sound = False
-                yield fault
-        elif member.required:
-            sound = False
-            if name not in meant.values():
-                yield Fault("GATE-01", path + member.step, f"{path}{member.step} is missing")
-    if sound:  # only cross-field checks remain
-        yield from _check_loading(lambda: load_record(record, value, path), value, path)
+class _Declaration:
+    """A record's declaration, prepared for the check."""
+
+    def __init__(self, record: type[Any]) -> None:
+        members = list_members(record)
+        self.record = record
+        self.names = frozenset(member.name for member in members)
+        self.members = [(each.name, each.step, each.required, _prepare_check(each.kind)) for each in members]
+        self.has_cross_checks = hasattr(record, "__post_init__")
+
+    def check(self, value: Value, path: str, faults: list[Fault]) -> None:
+        """Add all faults of a value, whereas ``load_record`` stops at the first."""
+        if not isinstance(value, dict):
+            faults.append(Fault("GATE-01", path, f"{path} is not an object"))
+            return
+        earlier = len(faults)
+        meant = () if self.names.issuperset(value) else _check_names(value, self.names, f"{path}.", faults)
+        for name, step, is_required, check in self.members:
+            if name in value:
+                check(value[name], path + step, faults)
+            elif is_required and name not in meant:
+                faults.append(Fault("GATE-01", path + step, f"{path}{step} is missing"))
+        if self.has_cross_checks and len(faults) == earlier:
+            try:
+                load_record(self.record, value, path)
+            except DecodeError as error:
+                faults.append(_describe_invalid(error, value, path))
 
 
-def _check_member(kind: ValueKind, value: Value, path: str) -> Iterator[Fault]:
+@cache
+def _prepare_record_check(record: type[Any]) -> _Check:
+    return _Declaration(record).check
+
+
+def _prepare_check(kind: ValueKind) -> _Check:
+    """Return the function that adds the faults in a value of this kind."""
     if isinstance(kind, RecordKind):
-        yield from _check_record(kind.record, value, path)
-    elif isinstance(kind, ListKind) and isinstance(value, list) and len(value) <= kind.most:
+        return _prepare_record_check(cast("Any", kind.record))
+    load = kind.load
+
+    def check_value(value: Value, path: str, faults: list[Fault]) -> None:
+        try:
+            load(value, path)
+        except DecodeError as error:
+            faults.append(_describe_invalid(error, value, path))
+
+    if isinstance(kind, ListKind):
+        return partial(_check_list, kind.most, _prepare_check(kind.item), check_value)
+    if isinstance(kind, TextKind) and kind.objection is not None:
+        return partial(_check_text, kind, check_value)
+    return check_value
+
+
+def _check_list(
+    most: int, check_item: _Check, check_whole: _Check, value: Value, path: str, faults: list[Fault]
+) -> None:
+    if isinstance(value, list) and len(value) <= most:
         for index, item in enumerate(value):
-            yield from _check_member(kind.item, item, f"{path}[{index}]")
+            check_item(item, f"{path}[{index}]", faults)
     else:
-        wrong = next(_check_loading(lambda: kind.load(value, path), value, path), None)
-        if wrong is not None:
-            yield wrong
-        elif isinstance(kind, TextKind) and kind.objection is not None and isinstance(value, str):
-            objection = kind.objection(value)
-            if objection is not None and search_text(value) is not None:
-                yield Fault("GATE-03", path, f"{path} is not {kind.what}")
-            elif objection is not None:
-                yield Fault("GATE-03", path, f"{path} is {value[:60]!r}, which is not {kind.what} ({objection})")
+        check_whole(value, path, faults)
 
 
-def _check_loading(load: Callable[[], object], value: Value, path: str) -> Iterator[Fault]:
-    """Yield the validation error for a value.
-
-    The message is replaced if it could quote a secret.
-    """
-    try:
-        load()
-    except DecodeError as error:
-        yield Fault("GATE-01", path, f"{path} is invalid" if any(search(value)) else error.fact)
-
-
-def check_digests(value: Value, place: Place = ()) -> Iterator[Fault]:
-    """Yield the faults in every map named ``digest``, at any depth of a value."""
-    if isinstance(value, dict):
-        if place and place[-1] == "digest":
-            yield from _check_digest_set(value, format_path(place))
-        for name, item in value.items():
-            if isinstance(item, dict | list):
-                yield from check_digests(item, (*place, str(name)))
-    elif isinstance(value, list):
-        for index, item in enumerate(value):
-            if isinstance(item, dict | list):
-                yield from check_digests(item, (*place, index))
+def _check_text(kind: TextKind, check_form: _Check, value: Value, path: str, faults: list[Fault]) -> None:
+    """Check a text that readers accept more freely than submitters may write it."""
+    earlier = len(faults)
+    check_form(value, path, faults)
+    if len(faults) > earlier or kind.objection is None or not isinstance(value, str):
+        return
+    objection = kind.objection(value)
+    if objection is not None and search_text(value) is not None:
+        faults.append(Fault("GATE-03", path, f"{path} is not {kind.what}"))
+    elif objection is not None:
+        faults.append(Fault("GATE-03", path, f"{path} is {value[:60]!r}, which is not {kind.what} ({objection})"))
 
 
-def _check_digest_set(digests: Map, path: str) -> Iterator[Fault]:
-    for name, digest in digests.items():
-        lengths = DIGEST_BYTES.get(str(name))
-        place = f"{path}.{format_field_name(str(name))}"
+def _describe_invalid(error: DecodeError, value: Value, path: str) -> Fault:
+    """Return the fault for a value's validation error, whose message is replaced if it could quote a secret."""
+    return Fault("GATE-01", path, f"{path} is invalid" if any(search(value)) else error.fact)
+
+
+def _check_digests(fields: Map, path: list[Any], faults: list[Fault]) -> None:
+    """Add the faults in every map named ``digest``, at any depth of the map at ``path``."""
+    for name in fields:  # faster than ``items`` for the small maps that most are
+        item = fields[name]
+        if type(item) is dict:
+            path.append(name)
+            if name == "digest":
+                _check_digest_set(item, path, faults)
+            _check_digests(item, path, faults)
+            path.pop()
+        elif type(item) is list:
+            path.append(name)
+            _check_listed_digests(item, path, faults)
+            path.pop()
+
+
+def _check_listed_digests(items: list[Value], path: list[Any], faults: list[Fault]) -> None:
+    path.append(0)
+    for index, item in enumerate(items):
+        path[-1] = index
+        if type(item) is dict:
+            _check_digests(item, path, faults)
+        elif type(item) is list:
+            _check_listed_digests(item, path, faults)
+    path.pop()
+
+
+def _check_digest_set(digests: Map, path: list[Any], faults: list[Fault]) -> None:
+    for name in digests:
+        algorithm, digest = str(name), digests[name]
+        lengths = DIGEST_BYTES.get(algorithm)
         if lengths is None:
-            near = find_near(str(name), DIGEST_BYTES)
-            if near is not None:
-                yield Fault("GATE-04", place, f"{place} is not a known digest algorithm (did you mean {near}?)")
-        elif isinstance(digest, bytes) and len(digest) not in lengths:
-            yield Fault("GATE-02", place, f"{place} has {2 * len(digest)} hexadecimal digits, {_allow(lengths)}")
+            near = find_near(algorithm, DIGEST_BYTES)
+            if near is None:
+                continue
+            code, fact = "GATE-04", f"is not a known digest algorithm (did you mean {near}?)"
+        elif isinstance(digest, bytes):
+            if len(digest) in lengths:
+                continue
+            code, fact = "GATE-02", f"has {2 * len(digest)} hexadecimal digits, {_allow(lengths)}"
         elif isinstance(digest, str):
-            fact = "is not lowercase hexadecimal"
-            if (
-                _HEX.fullmatch(digest) and digest == digest.lower()
-            ):  # odd length, or it would have been decoded to bytes
-                fact = f"has {len(digest)} hexadecimal digits"
-            yield Fault("GATE-02", place, f"{place} {fact}, {_allow(lengths)}")
+            is_odd = _HEX.fullmatch(digest) and digest == digest.lower()  # or it would have been decoded to bytes
+            form = f"has {len(digest)} hexadecimal digits" if is_odd else "is not lowercase hexadecimal"
+            code, fact = "GATE-02", f"{form}, {_allow(lengths)}"
+        else:
+            continue
+        place = format_path((*path, algorithm))
+        faults.append(Fault(code, place, f"{place} {fact}"))
 
 
 def _allow(lengths: tuple[int, ...]) -> str:
@@ -173,12 +224,15 @@ def find_item_faults(item: bytes) -> Iterator[Fault]:
         yield from find_statement_faults(cast("Statement", cbor2.loads(item)))
 
 
-def find_statement_faults(statement: Statement) -> Iterator[Fault]:
-    """Yield the faults in a statement, secrets first, because a leak cannot be undone."""
+def find_statement_faults(statement: Statement) -> list[Fault]:
+    """Return the faults in a statement, secrets first, because a leak cannot be undone."""
     public = _PUBLIC_FIELDS.get(str(statement["predicateType"]))
-    yield from (fault for fault in _check_secrets(statement) if public is None or not public.fullmatch(fault.place))
-    for fault in (*check_field_names(statement), *check_predicate(statement), *check_digests(statement)):
-        yield replace(fault, waiver=make_waiver(fault.code, fault.fact))
+    secrets = [fault for fault in _check_secrets(statement) if public is None or not public.fullmatch(fault.place)]
+    others: list[Fault] = []
+    _check_field_names(statement, others)
+    _check_predicate(statement, others)
+    _check_digests(statement, [], others)
+    return secrets + [replace(fault, waiver=make_waiver(fault.code, fault.fact)) for fault in others]
 
 
 def _check_secrets(value: object, place: Place = ()) -> Iterator[Fault]:
@@ -238,11 +292,13 @@ def _decode_texts(value: Value) -> object:
             return value
 
 
-class Gate:
-    """The pre-submission check. It caches the structure of passed statements, which affects only its speed."""
+def list_unwaived(found: Iterable[Fault], position: int, waivers: Collection[str]) -> list[Fault]:
+    """Return those of an item's findings that are not waived, each with the item's position in its batch."""
+    return [replace(fault, statement=position) for fault in found if fault.waiver not in waivers]
 
-    def __init__(self) -> None:
-        self._cache = StructureCache()
+
+class Gate:
+    """The pre-submission check of a batch's items."""
 
     def check(self, items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
         """Require that the well-formed items of a submission pass the check, apart from waived findings.
@@ -257,23 +313,8 @@ class Gate:
         """Return the findings that are not waived; the items are counted from ``first``."""
         faults = list[Fault]()
         for position, item in enumerate(items, first):
-            statement: Any = cbor2.loads(item) if item[0] >> 5 == _MAP else None
-            faults += self.find_faults_at(position, item, statement, waivers)
+            faults += list_unwaived(find_item_faults(item), position, waivers)
         return faults
 
-    def find_faults_at(
-        self, position: int, item: bytes, statement: Statement | None, waivers: Collection[str]
-    ) -> list[Fault]:
-        """Return the findings in one item that are not waived. ``statement`` is its value, if it is a statement."""
-        if statement is None:
-            found = list(find_item_faults(item))
-        elif self._cache.admits(cast("dict[str, Any]", statement)):
-            return []
-        else:
-            found = list(find_statement_faults(statement))
-            if not found:  # a statement that needed a waiver must not vouch for others
-                self._cache.learn(cast("dict[str, Any]", statement))
-        return [replace(fault, statement=position) for fault in found if fault.waiver not in waivers]
 
-
-GATE = Gate()  # one per process, so that all callers share its cache
+GATE = Gate()

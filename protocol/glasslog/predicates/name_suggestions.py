@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 
 _SEPARATORS = re.compile(r"[\s_.:/-]+")
 _DIGITS = re.compile(r"\d")
@@ -17,9 +18,14 @@ def find_near(name: str, known: Iterable[str]) -> str | None:
     Case and separators are ignored. One edit is allowed, or two for names of ten letters or more. Names with different
     digits never match.
     """
-    names = list(known)
+    names = tuple(known)
     if name in names or len(name) > _NAME_CHARACTERS_MAX:
         return None
+    return _find_nearest(name, names)
+
+
+@lru_cache(1024)  # the attestations of a batch repeat their undeclared names
+def _find_nearest(name: str, names: tuple[str, ...]) -> str | None:
     plain = _plain(name)
     found = [(edits, candidate) for candidate in names if (edits := _count_typos(plain, _plain(candidate))) is not None]
     return min(found)[1] if found else None

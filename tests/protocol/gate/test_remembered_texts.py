@@ -1,4 +1,4 @@
-"""The cached pre-submission check finds exactly what the full check finds, whatever passed before."""
+"""The pre-submission check finds the same whatever names and texts its secret scan has seen before."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from copy import deepcopy
 from dataclasses import astuple, replace
 from random import Random
 from typing import Any
+from unittest.mock import patch
 
 import cbor2
 import pytest
 
 from glasslog.encoding.statement import STATEMENT_TYPE
-from glasslog.gate import credential_patterns, secret_scan, structure_cache
+from glasslog.gate import credential_patterns, secret_scan
 from glasslog.gate.secret_scan import search, search_text
-from glasslog.gate.structure_cache import StructureCache
 from glasslog.gate.submission_check import Gate, find_item_faults
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment
@@ -78,8 +78,11 @@ def encode(statement: Any) -> bytes:
 
 
 def compare(gate: Gate, items: Sequence[bytes], first: int = 0) -> list[int]:
-    """Require the findings of the full check, with their waivers, and return the positions of their statements."""
-    full = [replace(fault, statement=at) for at, item in enumerate(items, first) for fault in find_item_faults(item)]
+    """Require the findings of a check that has seen nothing before, and return the positions of their statements."""
+    full = []
+    for at, item in enumerate(items, first):
+        with patch.object(secret_scan, "_HARMLESS", secret_scan._Harmless()):
+            full += [replace(fault, statement=at) for fault in find_item_faults(item)]
     assert list(map(astuple, gate.find_faults(items, first))) == list(map(astuple, full))
     return [fault.statement for fault in full]
 
@@ -161,7 +164,7 @@ def test_context_that_changes_within_one_structure_is_judged_again() -> None:
         assert compare(gate, [encode(make_foreign({"a": value})) for value in (harmless, harmless, secret)]) == [2]
 
 
-def test_random_changes_are_judged_as_by_the_full_check() -> None:
+def test_random_changes_are_judged_as_if_nothing_had_passed() -> None:
     random, gate = Random(3), Gate()
     root = Commitment(digest={TENSORS: bytes(32)})
     model = Model(name="m", format="safetensors", content_root=root, tensors=1, parameters=1, license="MIT")
@@ -192,30 +195,25 @@ def test_secret_is_found_anywhere_in_a_batch_of_one_layout() -> None:
         assert [fault.statement for fault in Gate().find_faults(changed)] == [at]
 
 
-def test_varied_attestations_share_a_structure_and_each_text_is_scanned_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    random, cache, scanned = Random(5), StructureCache(), list[str]()
-    for _ in range(10):
-        cache.learn(make_varied(random))
+def test_a_harmless_text_is_searched_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    random, searched = Random(5), list[str]()
 
-    def scan(text: str, role: credential_patterns.Role | None) -> object:
-        scanned.append(text)
-        return secret_scan.search_text(text, role)
+    def redact(text: str, role: credential_patterns.Role | None) -> object:
+        searched.append(text)
+        return credential_patterns.redact(text, role)
 
-    monkeypatch.setattr(structure_cache, "search_text", scan)
-    assert all(cache.admits(make_varied(random)) for _ in range(200))
-    assert len(scanned) == len(set(scanned)) > 3
+    monkeypatch.setattr(secret_scan, "_HARMLESS", secret_scan._Harmless())
+    monkeypatch.setattr(secret_scan, "redact", redact)
+    assert Gate().find_faults([encode(make_varied(random)) for _ in range(200)]) == []
+    assert searched.count(STATEMENT_TYPE) == 1
 
 
-def test_caches_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(structure_cache, "_STRUCTURE_SIZE_MAX", 20_000)
-    monkeypatch.setattr(structure_cache, "_TEXTS_SIZE_MAX", 20_000)
-    cache = StructureCache()
+def test_what_is_remembered_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(secret_scan, "_HARMLESS_SIZE_MAX", 40_000)
     tracemalloc.start()
     try:
         for number in range(300):
-            statement = make_foreign({f"{number} " * 200: f"run: {number} " * 100})
-            cache.learn(statement)
-            cache.admits(statement)
+            assert [*search({f"{number} " * 200: f"run: {number} " * 100})] == []
         kept = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, __file__)])
     finally:
         tracemalloc.stop()
