@@ -34,6 +34,7 @@ JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 
 _FIELDS = {"_type", "subject", "predicateType", "predicate"}
 _PLAIN = frozenset((str, int, bool))  # most values, which are the same in JSON
+_DIGEST_TYPES = bytes, str
 _TOO_DEEP = f"nested deeper than {STATEMENT_DEPTH_MAX} at {{}}"
 _LOCATED_ITEMS_MAX = 8_192  # in a larger statement, finding the byte of a fault would take longer than validation
 _ADOPT = (
@@ -181,18 +182,22 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
         digest = subject.get("digest")
         if not isinstance(digest, dict) or not digest:
             raise DecodeError("STMT-11", f"subject[{index}].digest is missing or has no digest, such as sha256")
-        for algorithm, value in digest.items():
-            if not (algorithm and value and isinstance(value, (bytes, str))):
+        for algorithm in digest:  # noqa: PLC0206 - faster for so small a map
+            value = digest[algorithm]
+            if not (algorithm and value and isinstance(value, _DIGEST_TYPES)):
                 raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
 
 
 class _Survey:
     """What a check of a statement's values notes for the check of its encoding."""
 
-    items = 0  # fields and list items
-    is_sorted = True
-    has_floats = False
-    has_foreign = False  # a value that has no encoding in the log
+    __slots__ = ("has_floats", "has_foreign", "is_sorted", "items")
+
+    def __init__(self) -> None:
+        self.items = 0  # fields and list items
+        self.is_sorted = True
+        self.has_floats = False
+        self.has_foreign = False  # a value that has no encoding in the log
 
 
 class _MisplacedError(Exception):
@@ -221,7 +226,7 @@ def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Sur
         raise _MisplacedError("STMT-05", _TOO_DEEP)
     survey.items += len(fields)
     last_name, last_size = "", -1
-    for name, item in fields.items():
+    for name in fields:  # faster than ``items`` for the small maps that most are
         if type(name) is not str:
             raise _MisplacedError("STMT-07", "{} has a field whose name is not text")
 
@@ -233,6 +238,7 @@ def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Sur
         last_size = size
 
         # The commonest kinds are handled here, because a call for each would double the time.
+        item = fields[name]
         kind = type(item)
         try:
             if kind is dict:

@@ -26,7 +26,9 @@ def derive_lookup_keys(leaf: bytes, statement: Statement | None) -> LookupKeys:
     fields: Any = statement  # validation has established the types
     subjects: list[bytes] = []
     for subject in fields["subject"]:
-        for digest in subject["digest"].values():
+        digests = subject["digest"]
+        for algorithm in digests:  # faster than ``values`` for so small a map
+            digest = digests[algorithm]
             subjects.append(make_subject_key(digest if type(digest) is bytes else digest.encode()))
     if fields["predicateType"] == ENVELOPE_TYPE:
         match statement.get("predicate"):
