@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import cached_property
+from typing import NamedTuple
 
 import lmdb
 
@@ -42,8 +42,7 @@ from glasslog_store.lmdb_environment import Environment, LedgerDatabases, ReadTx
 RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
 
 
-@dataclass(frozen=True, slots=True)
-class FinalizedHeight:
+class FinalizedHeight(NamedTuple):  # a dataclass would make the indexer import the messages, for the annotation
     """A finalized height, whose leaves are ``first_index`` to ``proposal.size - 1``."""
 
     first_index: int
@@ -107,14 +106,17 @@ class Ledger(LeafReader):
 
     def published(self) -> PublishedNote | None:
         """Return the published checkpoint."""
-        value = self._get(self._db.meta, schema.META_PUBLISHED)
+        value = self._read_published()
         return None if value is None else PublishedNote(schema.read_u64(value[:8]), value[8:])
 
     @property
     def published_size(self) -> int:
         """The size of the published checkpoint; 0 before the first."""
-        published = self.published()
-        return 0 if published is None else published.size
+        value = self._read_published()
+        return 0 if value is None else schema.read_u64(value[:8])
+
+    def _read_published(self) -> bytes | None:
+        return self._get(self._db.meta, schema.META_PUBLISHED)
 
     def evidence(self) -> list[bytes]:
         """Return all evidence of misbehaviour, oldest first."""

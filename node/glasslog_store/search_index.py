@@ -13,7 +13,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
-from itertools import islice
+from itertools import groupby, islice, repeat
 from operator import itemgetter
 from pathlib import Path
 from shutil import rmtree
@@ -190,9 +190,9 @@ class SearchIndex:
 
     def _put(self, rows: list[Row], tag: bytes) -> None:
         with self._env.begin(write=True) as txn:
-            for kind, database in enumerate(self._rows):
-                with txn.cursor(database) as cursor:
-                    cursor.putmulti([(key, b"") for of, key in rows if of == kind])
+            for kind, of_kind in groupby(rows, itemgetter(0)):
+                with txn.cursor(self._rows[kind]) as cursor:
+                    cursor.putmulti(zip(map(itemgetter(1), of_kind), repeat(b"")))
             txn.put(_AIM, tag, db=self._meta)
 
     # --- searching --------------------------------------------------------------------------------

@@ -16,7 +16,6 @@ from hashlib import sha256
 import lmdb
 
 from glasslog.consensus.durable_state import Epoch
-from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import (
     BlockBody,
     Certificate,
@@ -165,10 +164,8 @@ class VerifiedLedger(Ledger):
         value = self._read_own("tips", author.encode())
         return None if value is None else schema.read_tip(value)
 
-    def published(self) -> PublishedNote | None:
-        """See ``Ledger``."""
-        value = self._read_own("meta", schema.META_PUBLISHED)
-        return None if value is None else PublishedNote(schema.read_u64(value[:8]), value[8:])
+    def _read_published(self) -> bytes | None:
+        return self._read_own("meta", schema.META_PUBLISHED)
 
     def evidence(self) -> list[bytes]:
         """See ``Ledger``."""

@@ -19,7 +19,7 @@ from glasslog.ledger.lookup_keys import LookupKeys, derive_lookup_keys
 from glasslog.rule_versions import NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 
-SLICE_BYTES = 64 << 10  # read without a pause: about 8 ms with the pre-submission check, more if every byte is an item
+SLICE_BYTES = 64 << 10  # read without a pause: about 8 ms, or ten times that if every byte is an item
 _OTHER_STARTS = SIGNED_START, SEALED_ITEM[:1]
 
 
@@ -73,9 +73,9 @@ class BatchItems:
             self._split, self._must_split = None, False
         size = 0
         while self.refusal is None and (position := len(self.inspections)) < len(self.encoded):
-            if size >= SLICE_BYTES:
-                return True
             item = self.encoded[position]
+            if size and size + len(item) > SLICE_BYTES:
+                return True
             size += len(item)
             try:
                 self.inspections.append(self._inspect(item))

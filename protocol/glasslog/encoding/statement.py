@@ -182,7 +182,7 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
         digest = subject.get("digest")
         if not isinstance(digest, dict) or not digest:
             raise DecodeError("STMT-11", f"subject[{index}].digest is missing or has no digest, such as sha256")
-        for algorithm in digest:  # noqa: PLC0206 - faster for so small a map
+        for algorithm in digest:  # faster for so small a map
             value = digest[algorithm]
             if not (algorithm and value and isinstance(value, _DIGEST_TYPES)):
                 raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
@@ -226,7 +226,7 @@ def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Sur
         raise _MisplacedError("STMT-05", _TOO_DEEP)
     survey.items += len(fields)
     last_name, last_size = "", -1
-    for name in fields:  # faster than ``items`` for the small maps that most are
+    for name in fields:  # noqa: PLC0206 - ``items`` is slower for the small maps that most are
         if type(name) is not str:
             raise _MisplacedError("STMT-07", "{} has a field whose name is not text")
 

@@ -116,10 +116,11 @@ _TOKENS = (
     ("an Alibaba key id", "LTAI", "[A-Za-z0-9]{20}(?![A-Za-z0-9])"),
     ("a JSON Web Token", "(?<![_-])eyJ", r"[A-Za-z0-9_-]{8,}+\.ey[A-Za-z0-9_-]{8,}+\.[A-Za-z0-9_-]*"),  # RFC 7519
 )
+# An empty group marks the end of each prefix. A group around it would keep `re` from skipping by the first letter.
 _TOKEN = re.compile(
     r"(?:(?<![A-Za-z0-9])|(?<=\\[nrt]))(?=[A-Za-z0-9_.+/~-]{14})(?:"  # the look-ahead skips ordinary words quickly
-    + "|".join(f"(?P<n{number}>{begins})(?:{rest})" for number, (_, begins, rest) in enumerate(_TOKENS))
-    + "|(?P<aws>A(?:KIA|SIA|BIA|CCA))[A-Z0-9]{16}(?![A-Za-z0-9]))"
+    + "|".join(f"(?:{begins})(?P<n{number}>)(?:{rest})" for number, (_, begins, rest) in enumerate(_TOKENS))
+    + "|A(?:KIA|SIA|BIA|CCA)(?P<aws>)[A-Z0-9]{16}(?![A-Za-z0-9]))"
 )
 _PREFIX_SHOWN, _PREFIX_DISTINCT = 8, 5
 _MIXED_CASE = re.compile("[a-z0-9][A-Z]|[A-Z]{2}[a-z]")
@@ -188,7 +189,7 @@ def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
         text = _redact_assignments(text, found)
     if role is not None and not (found and role == "password") and _fits(role, text):
         return _REDACTED, [*found, Credential(f"a {role}")]
-    if has_long_word:
+    if has_long_word and len(text) >= 40:
         text = _remove(_FORTY, _classify_forty, text, found)
     return text, found
 
@@ -209,7 +210,7 @@ def _remove(
 
 def _classify_token(match: re.Match[str]) -> Credential | None:
     group = str(match.lastgroup)
-    prefix, rest = match[group], match.string[match.end(group) : match.end()]
+    prefix, rest = match.string[match.start() : match.end(group)], match.string[match.end(group) : match.end()]
     if group == "aws":
         return None if _FILLER.search(rest) else Credential("an AWS key id", prefix)
     # No ordinary name has one of the long prefixes, so mixed case is enough after them.
