@@ -19,7 +19,7 @@ from glasslog.ledger.lookup_keys import LookupKeys, derive_lookup_keys
 from glasslog.rule_versions import NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 
-SLICE_BYTES = 64 << 10  # read without a pause: about 8 ms, or ten times that if every byte is an item
+SLICE_BYTES = 24 << 10  # read without a pause: about 3 ms, or ten times that if every byte is an item
 _OTHER_STARTS = SIGNED_START, SEALED_ITEM[:1]
 
 
@@ -110,10 +110,16 @@ class BatchItems:
             pass
         return self.encoded
 
-    async def decode_all_in_slices(self) -> None:
-        """Do ``decode_all`` without holding up the event loop."""
-        while self.decode_slice():
-            if self._must_split:  # that parses the whole body at once
-                await trio.to_thread.run_sync(self.decode_slice, abandon_on_cancel=True)
-            else:
+    async def decode_all_in_slices(self, thread: trio.CapacityLimiter) -> None:
+        """Do ``decode_all`` without holding up the event loop. Steps that can be long run in ``thread``."""
+        while True:
+            if self._must_split or self._is_next_large():
+                has_more = await trio.to_thread.run_sync(self.decode_slice, limiter=thread, abandon_on_cancel=True)
+            elif has_more := self.decode_slice():
                 await trio.lowlevel.checkpoint()
+            if not has_more:
+                return
+
+    def _is_next_large(self) -> bool:
+        position = len(self.inspections)
+        return self.refusal is None and position < len(self.encoded) and len(self.encoded[position]) > SLICE_BYTES

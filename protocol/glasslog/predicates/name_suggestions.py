@@ -27,15 +27,28 @@ def find_near(name: str, known: Iterable[str]) -> str | None:
 @lru_cache(1024)  # the attestations of a batch repeat their undeclared names
 def _find_nearest(name: str, names: tuple[str, ...]) -> str | None:
     plain = _plain(name)
-    found = [(edits, candidate) for candidate in names if (edits := _count_typos(plain, _plain(candidate))) is not None]
+    candidates = _group_by_digits(names).get(_list_digits(plain), ())
+    found = [(edits, known) for known, other in candidates if (edits := _count_typos(plain, other)) is not None]
     return min(found)[1] if found else None
+
+
+@lru_cache(256)
+def _group_by_digits(names: tuple[str, ...]) -> dict[str, list[tuple[str, str]]]:
+    """Return the names with their plain forms, by their digits."""
+    groups: dict[str, list[tuple[str, str]]] = {}
+    for name in names:
+        plain = _plain(name)
+        groups.setdefault(_list_digits(plain), []).append((name, plain))
+    return groups
+
+
+def _list_digits(name: str) -> str:
+    return "".join(_DIGITS.findall(name))
 
 
 def _count_typos(name: str, other: str) -> int | None:
     if name == other:
         return 0
-    if _DIGITS.findall(name) != _DIGITS.findall(other):
-        return None
     shorter = min(len(name), len(other))
     if shorter < _SHORT:
         ends_differ = shorter > 2 and len(name) + len(other) <= 2 * shorter + 1
