@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
+from operator import itemgetter
 from struct import Struct, unpack
 
 from glasslog.crypto import merkle
@@ -96,10 +96,18 @@ def post_terms(span: Range, bundle: int, run: bytes) -> Iterator[tuple[int, byte
 
 def make_rows(postings: bytes) -> bytes:
     """Return a shard's rows, from all its postings joined in any order."""
-    ends = defaultdict[bytes, bytes](bytes)
-    for term, end in _POSTING.iter_unpack(postings):
-        ends[term] += end
-    return b"".join([term[1:] + _encode_places(ends[term]) for term in sorted(ends)])
+    parts: list[bytes] = []
+    last_term = ends = b""
+    for term, end in sorted(_POSTING.iter_unpack(postings), key=itemgetter(0)):
+        if term == last_term:
+            ends += end
+            continue
+        if ends:
+            parts += last_term[1:], _encode_places(ends)
+        last_term, ends = term, end
+    if ends:
+        parts += last_term[1:], _encode_places(ends)
+    return b"".join(parts)
 
 
 @lru_cache(1024)  # most terms are in a few leaves of one entry bundle, so their rows end alike
