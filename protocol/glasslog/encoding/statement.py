@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import dataclass
 from math import isfinite
 from typing import Any, NoReturn, cast
 
@@ -33,8 +34,7 @@ STATEMENT_DEPTH_MAX = CBOR_DEPTH_MAX - 1
 JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 
 _FIELDS = {"_type", "subject", "predicateType", "predicate"}
-_PLAIN = frozenset((str, int, bool))  # most values, which are the same in JSON
-_DIGEST_TYPES = bytes, str
+_PLAIN = {str, int, bool}  # most values, which are the same in JSON
 _TOO_DEEP = f"nested deeper than {STATEMENT_DEPTH_MAX} at {{}}"
 _LOCATED_ITEMS_MAX = 8_192  # in a larger statement, finding the byte of a fault would take longer than validation
 _ADOPT = (
@@ -182,22 +182,19 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
         digest = subject.get("digest")
         if not isinstance(digest, dict) or not digest:
             raise DecodeError("STMT-11", f"subject[{index}].digest is missing or has no digest, such as sha256")
-        for algorithm in digest:  # faster for so small a map
-            value = digest[algorithm]
-            if not (algorithm and value and isinstance(value, _DIGEST_TYPES)):
+        for algorithm, value in digest.items():
+            if not (algorithm and value and isinstance(value, (bytes, str))):
                 raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
 
 
+@dataclass(slots=True)
 class _Survey:
     """What a check of a statement's values notes for the check of its encoding."""
 
-    __slots__ = ("has_floats", "has_foreign", "is_sorted", "items")
-
-    def __init__(self) -> None:
-        self.items = 0  # fields and list items
-        self.is_sorted = True
-        self.has_floats = False
-        self.has_foreign = False  # a value that has no encoding in the log
+    items: int = 0  # fields and list items
+    is_sorted: bool = True
+    has_floats: bool = False
+    has_foreign: bool = False  # a value that has no encoding in the log
 
 
 class _MisplacedError(Exception):

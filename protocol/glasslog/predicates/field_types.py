@@ -27,7 +27,6 @@ def is_date(text: str) -> bool:
     return 1 <= month <= 12 and 1 <= day <= days[month - 1]
 
 
-@lru_cache(256)  # a lab uses few licences
 def check_licence(text: str) -> str | None:
     """Check a licence before submission. The lists of licences are imported here, because readers do not need them."""
     from glasslog.predicates import licences
