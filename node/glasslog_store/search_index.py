@@ -13,7 +13,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
-from itertools import islice
+from itertools import groupby, islice, repeat
 from operator import itemgetter
 from pathlib import Path
 from shutil import rmtree
@@ -190,9 +190,9 @@ class SearchIndex:
 
     def _put(self, rows: list[Row], tag: bytes) -> None:
         with self._env.begin(write=True) as txn:
-            for kind, database in enumerate(self._rows):
-                with txn.cursor(database) as cursor:
-                    cursor.putmulti([(key, b"") for of, key in rows if of == kind])
+            for kind, of_kind in groupby(rows, itemgetter(0)):
+                with txn.cursor(self._rows[kind]) as cursor:
+                    cursor.putmulti(zip(map(itemgetter(1), of_kind), repeat(b"")))
             txn.put(_AIM, tag, db=self._meta)
 
     # --- searching --------------------------------------------------------------------------------
@@ -285,11 +285,13 @@ def _rows_of(span: Span, pace: Callable[[int], object], known_keys: Sequence[Loo
         return []
     keys = _decode_keys(span.bundle, pace) if known_keys is None else known_keys
     rows = [(_AUTHORS, span.ref.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1))]
+    partition = b""
     for index, (predicate, subjects) in enumerate(keys, span.first_index):
         at = schema.u64(index)
         if predicate is not None:
             rows.append((_PREDICATES, predicate + at))
-        partition = _name_partition(_SMALL, index // _SMALL_LEAVES)
+        if not partition or index % _SMALL_LEAVES == 0:
+            partition = _name_partition(_SMALL, index // _SMALL_LEAVES)
         rows += [(_SUBJECTS, partition + subject + at) for subject in subjects]
     if known_keys is not None:
         pace(span.leaves)

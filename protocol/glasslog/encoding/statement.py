@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import dataclass
 from math import isfinite
 from typing import Any, NoReturn, cast
 
@@ -33,7 +34,7 @@ STATEMENT_DEPTH_MAX = CBOR_DEPTH_MAX - 1
 JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 
 _FIELDS = {"_type", "subject", "predicateType", "predicate"}
-_PLAIN = frozenset((str, int, bool))  # most values, which are the same in JSON
+_PLAIN = {str, int, bool}  # most values, which are the same in JSON
 _TOO_DEEP = f"nested deeper than {STATEMENT_DEPTH_MAX} at {{}}"
 _LOCATED_ITEMS_MAX = 8_192  # in a larger statement, finding the byte of a fault would take longer than validation
 _ADOPT = (
@@ -186,13 +187,14 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
                 raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
 
 
+@dataclass(slots=True)
 class _Survey:
     """What a check of a statement's values notes for the check of its encoding."""
 
-    items = 0  # fields and list items
-    is_sorted = True
-    has_floats = False
-    has_foreign = False  # a value that has no encoding in the log
+    items: int = 0  # fields and list items
+    is_sorted: bool = True
+    has_floats: bool = False
+    has_foreign: bool = False  # a value that has no encoding in the log
 
 
 class _MisplacedError(Exception):
@@ -221,7 +223,7 @@ def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Sur
         raise _MisplacedError("STMT-05", _TOO_DEEP)
     survey.items += len(fields)
     last_name, last_size = "", -1
-    for name, item in fields.items():
+    for name in fields:  # noqa: PLC0206 - ``items`` is slower for the small maps that most are
         if type(name) is not str:
             raise _MisplacedError("STMT-07", "{} has a field whose name is not text")
 
@@ -233,6 +235,7 @@ def _check_map(fields: dict[Any, Any], is_digest: bool, depth: int, survey: _Sur
         last_size = size
 
         # The commonest kinds are handled here, because a call for each would double the time.
+        item = fields[name]
         kind = type(item)
         try:
             if kind is dict:
