@@ -30,7 +30,7 @@ _EXTRAS = re.compile(r"\[([\w, -]+)\]")
 # Top-level modules of third-party packages by the extra that provides them; and those that no extra provides.
 _EXTRA_OF = {
     **dict.fromkeys(("fsspec", "gguf", "huggingface_hub", "tenacity", "yaml", "numpy", "warcio"), "lab"),
-    "pathspec": "lab",
+    **dict.fromkeys(("pathspec", "threadpoolctl"), "lab"),
     "pyarrow": "parquet",
     "s3fs": "s3",
     "pkcs11": "pkcs11",

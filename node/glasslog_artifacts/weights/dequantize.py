@@ -42,6 +42,16 @@ def _plain(form: str, kept: str = "<f4") -> Callable[[Array], Array]:
     return read
 
 
+def _read_f16(blocks: Array) -> Array:
+    return _list_f16_values().take(np.ascontiguousarray(blocks).view("<u2"), mode="wrap")
+
+
+@cache
+def _list_f16_values() -> Array:
+    """Return every F16 as an F32. Looking values up is twice as fast as NumPy's conversion."""
+    return np.arange(1 << 16, dtype="<u2").view("<f2").astype("<f4")
+
+
 def _read_bf16(blocks: Array) -> Array:
     return (np.ascontiguousarray(blocks).view("<u2").astype("<u4") << 16).view("<f4")
 
@@ -161,7 +171,7 @@ PACKINGS: dict[str, Packing] = {
     **{dtype: Packing(1, int(form[-1]) if form != "?" else 1, _plain(form, "<f8")) for dtype, form in COUNTS.items()},
     "F64": Packing(1, 8, _plain("<f8", "<f8")),
     "F32": Packing(1, 4, _plain("<f4")),
-    "F16": Packing(1, 2, _plain("<f2")),
+    "F16": Packing(1, 2, _read_f16),
     "BF16": Packing(1, 2, _read_bf16),
     "I8": Packing(1, 1, _plain("i1")),
     "U8": Packing(1, 1, _plain("u1")),

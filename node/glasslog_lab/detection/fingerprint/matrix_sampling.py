@@ -9,6 +9,7 @@ from math import prod
 from typing import NamedTuple
 
 import numpy as np
+from threadpoolctl import threadpool_limits  # type: ignore[import-untyped]  # it has no annotations
 
 from glasslog_artifacts.files.locations import Skip, Where
 from glasslog_artifacts.weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
@@ -127,16 +128,19 @@ def scan_matrices(
         OperatingError: as ``measure`` and ``LogicalTensor.read_rows``.
     """
     watchers = {matrix.source: Rows(matrix, take) for matrix, take in takers.items() if matrix.packed is None}
-    measured = measure(
-        path,
-        digests={"tensors"},
-        main=main,
-        follow=follow,
-        skip=skip,
-        reading=reading,
-        on_read=on_read,
-        watchers=watchers,
-    )
+    # Shards are read side by side, and threads of BLAS would only compete with theirs.
+    has_shards = len({source.file for source in watchers}) > 1
+    with threadpool_limits(1 if has_shards else None, "blas"):
+        measured = measure(
+            path,
+            digests={"tensors"},
+            main=main,
+            follow=follow,
+            skip=skip,
+            reading=reading,
+            on_read=on_read,
+            watchers=watchers,
+        )
     read_packed(takers, measured)
     return measured
 
