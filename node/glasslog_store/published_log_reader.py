@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import make_bundle, make_dated_bundle, read_epoch_history
 from glasslog.crypto.tiles import TILE_WIDTH, TilePath, tile_width
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import EpochTransitionProof
+from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog_host.errors import RequestError
 from glasslog_store.finalized_log_reader import Ledger
 
@@ -30,6 +31,7 @@ class PublishedLog:
 
     def __init__(self, store: Ledger) -> None:
         self._store = store
+        self._known: tuple[int, EpochHistory] = 0, ()  # a published size, and the epochs up to it
 
     def checkpoint(self) -> bytes | None:
         """Return the published signed checkpoint; None before the first."""
@@ -85,6 +87,13 @@ class PublishedLog:
             RequestError: 422, this kind of leaf has no proof bundle.
         """
         try:
-            return (make_dated_bundle if dated else make_bundle)(self._store, index)
+            return (make_dated_bundle if dated else make_bundle)(self._store, index, known=self._find_epochs())
         except ProtocolError as error:
             raise RequestError(error.code, error.fact, "ask for the index of an entry", status=422) from error
+
+    def _find_epochs(self) -> EpochHistory:
+        size, epoch_history = self._known
+        if (published := self.published_size()) > size:
+            epoch_history = read_epoch_history(self._store, published, epoch_history)
+            self._known = published, epoch_history
+        return epoch_history

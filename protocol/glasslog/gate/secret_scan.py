@@ -96,7 +96,7 @@ class _Scan:
             self._search_text(value, role)
         elif isinstance(value, list):
             self._search_items(cast("list[object]", value), name, role)
-        elif isinstance(value, Mapping):
+        elif isinstance(value, dict | Mapping):  # the abstract class alone is slow
             self._search_fields(cast("Mapping[object, object]", value), name)
 
     def _search_text(self, text: str, role: Role | None) -> None:

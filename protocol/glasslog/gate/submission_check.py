@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from typing import Any, cast
 
 import cbor2
@@ -46,16 +46,22 @@ _MAP = 5  # the CBOR major type of a statement
 
 def _check_predicate(statement: Statement, faults: list[Fault]) -> None:
     """Add the faults in a statement's predicate, if its type is one of glasslog's or a typo of one."""
-    stated = str(statement["predicateType"])
+    check = _prepare_predicate_check(str(statement["predicateType"]))
+    if check is not None:
+        check(statement.get("predicate", {}), "predicate", faults)
+
+
+@lru_cache(64)  # a batch has few types
+def _prepare_predicate_check(stated: str) -> _Check | None:
     if (record := BY_TYPE.get(stated)) is not None:
-        _prepare_record_check(cast("Any", record))(statement.get("predicate", {}), "predicate", faults)
-        return
+        return _prepare_record_check(cast("Any", record))
     found = _OUR_TYPE.fullmatch(stated)
     name = None if found is None else found[1] if found[1] in _BY_NAME else find_near(found[1], _BY_NAME)
     meant = find_near(stated, BY_TYPE) if name is None else _BY_NAME[name]
-    if meant is not None and (found is None or name is not None):
-        fact = f"predicateType {format_field_name(stated)} is not a glasslog type (did you mean {meant}?)"
-        faults.append(Fault("GATE-04", "predicateType", fact))
+    if meant is None or (found is not None and name is None):
+        return None
+    fact = f"predicateType {format_field_name(stated)} is not a glasslog type (did you mean {meant}?)"
+    return lambda _value, _path, faults: faults.append(Fault("GATE-04", "predicateType", fact))
 
 
 def _check_field_names(statement: Statement, faults: list[Fault]) -> None:
