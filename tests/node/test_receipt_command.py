@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 import trio
 
-from glasslog.consensus.effects import PublishedNote
 from glasslog.scitt.receipt_keys import Es256Signer, format_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog_cli.log import receipt as collect_scitt_receipts
@@ -40,8 +39,8 @@ class Lagging(Ledger):
         super().__init__(log.environment)
         self._published = size
 
-    def published(self) -> PublishedNote:
-        return PublishedNote(self._published, b"")
+    def _read_published(self) -> bytes:
+        return self._published.to_bytes(8)
 
 
 def enter(path: Path, leaf: bytes) -> Office:
