@@ -14,7 +14,7 @@ from glasslog.limits import NAME_BYTES_MAX
 from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.request import encode_request
 from glasslog.publishers.statements import encode_key, publisher_id, sign_key_set
-from glasslog.text.pasted_text import find_encoded
+from glasslog.text.encoded_values import find_encoded
 from glasslog.trust.policy import EARLIER_KEYWORD
 from glasslog_api.publishers.status import PublisherStatus, check_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse

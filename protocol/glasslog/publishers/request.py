@@ -7,7 +7,7 @@ from base64 import b64decode, urlsafe_b64encode
 from glasslog.encoding.statement import Statement, decode_statement, encode_statement
 from glasslog.errors import DecodeError
 from glasslog.publishers.statements import KEY_SET_TYPE
-from glasslog.text.pasted_text import find_encoded
+from glasslog.text.encoded_values import find_encoded
 
 REQUEST_PREFIX = "glasslog-publisher-request:"
 _NEXT_STEP = "copy the complete line that `glasslog publisher new` printed"

@@ -6,25 +6,16 @@ Only text that a user hands over is read this way. Whatever a node or a mirror s
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from contextlib import suppress
-from itertools import islice
 from textwrap import dedent
 
-from glasslog.errors import DecodeError
-
 # No-break spaces become spaces. Soft hyphens, zero-width characters, direction marks and byte order marks disappear.
-_INVISIBLE = dict.fromkeys(map(ord, "\u00a0\u2007\u202f"), " ") | dict.fromkeys(
+INVISIBLE = dict.fromkeys(map(ord, "\u00a0\u2007\u202f"), " ") | dict.fromkeys(
     map(ord, "\u00ad\u200b\u200e\u200f\u2060\ufeff")
 )
 _QUOTATION_MARKS = ("``", '""', "''", "\u201c\u201d", "\u2018\u2019", "\u201e\u201c", "\u00ab\u00bb")
 _WRAPPERS = (*_QUOTATION_MARKS, "<>")
 _DIGEST = re.compile(r"(?:[a-z0-9-]+:)?[0-9a-f]{64}", re.IGNORECASE)
 _FENCE = re.compile(r"```\w*")
-_MAIL_QUOTE = re.compile(r"^[ \t]*(?:>[ \t]*)+", re.MULTILINE)
-_ENCODED = re.compile(r"\s*([A-Za-z0-9+/_=-]+)")
-_PIECES_MAX = 2_000  # lines of one wrapped value
-_VALUES_MAX = 16  # in one text
 _LAYERS_MAX = 8  # of quotation in a mail thread
 
 
@@ -33,7 +24,7 @@ def clean_value(text: str) -> str:
 
     A digest may also be in upper case, broken across lines, or followed by a sentence's punctuation.
     """
-    text = text.translate(_INVISIBLE).strip()
+    text = text.translate(INVISIBLE).strip()
     for _ in range(_LAYERS_MAX):
         bare = text.rstrip(".,;")
         if len(bare) < 2 or bare[0] + bare[-1] not in _WRAPPERS:
@@ -50,7 +41,7 @@ def clean_name(text: str) -> str:
 
 def clean_lines(text: str) -> str:
     """Return a text file as it was before it was quoted in a mail, indented, fenced, or trimmed in a variable."""
-    lines = [line.rstrip(" \t\r") for line in text.translate(_INVISIBLE).split("\n")]
+    lines = [line.rstrip(" \t\r") for line in text.translate(INVISIBLE).split("\n")]
     for _ in range(_LAYERS_MAX):
         lines = dedent("\n".join(lines)).strip("\n").split("\n")
         if len(lines) > 1 and _FENCE.fullmatch(lines[0]) and lines[-1] == "```":
@@ -65,24 +56,3 @@ def clean_lines(text: str) -> str:
             break
     cleaned = "\n".join(lines)
     return cleaned and f"{cleaned}\n"
-
-
-def find_encoded[T](text: str, prefix: str, decode: Callable[[str], T]) -> list[T]:
-    """Return the distinct values in a text that are written as ``prefix`` and base64, perhaps across quoted lines.
-
-    Nothing marks a value's end, so it ends at the first white space where ``decode`` raises no ValueError or
-    DecodeError. The encoding must therefore make a truncated value invalid.
-    """
-    text = _MAIL_QUOTE.sub("", text.translate(_INVISIBLE))
-    found = list[T]()
-    for start in islice(re.finditer(r"\s*".join(map(re.escape, prefix)), text), _VALUES_MAX):
-        body, position = "", start.end()
-        for _ in range(_PIECES_MAX):
-            if (piece := _ENCODED.match(text, position)) is None:
-                break
-            body, position = body + piece[1], piece.end()
-            with suppress(ValueError, DecodeError):
-                if (value := decode(body)) not in found:
-                    found.append(value)
-                break
-    return found
