@@ -12,13 +12,13 @@ import pytest
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.checkpoint_keys import parse_token_uri
-from node.operations.test_token_keys_processes import PIN, uri  # noqa: F401  a fixture
+from node.operations.test_token_keys_processes import PIN, uri  # noqa: F401  pytest finds the fixture here
 
 pkcs11 = pytest.importorskip("pkcs11")
 
-from pkcs11.constants import Attribute, TokenFlag  # noqa: E402
+from pkcs11.constants import Attribute, TokenFlag  # noqa: E402  only after the skip
 
-from glasslog_host.keys.pkcs11_keys import Token  # noqa: E402
+from glasslog_host.keys.pkcs11_keys import Token  # noqa: E402  only after the skip
 
 TRIES = 3
 
@@ -72,7 +72,7 @@ class Hardware:
 
 
 @pytest.fixture
-def hardware(uri, monkeypatch):  # noqa: F811
+def hardware(uri, monkeypatch):  # noqa: F811  the imported fixture
     made = Hardware(pkcs11.lib)
     monkeypatch.setattr(pkcs11, "lib", made.load)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("config").absolute()))
