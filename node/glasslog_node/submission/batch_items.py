@@ -37,6 +37,7 @@ class BatchItems:
 
     ``encoded`` may begin as a body cut wherever a statement seems to start. No statement is a prefix of another, so the
     cuts are right as long as the pieces are valid. At the first one that is not, ``split`` cuts by parsing the body.
+    Parsing every body would decode each statement twice, and a batch that is refused unread would cost 25 times more.
 
     Statements are validated under the newest rules, up to the first invalid one, whose position and error are
     ``refusal``. Signed Statements and sealed items are skipped.

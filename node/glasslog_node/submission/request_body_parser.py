@@ -109,7 +109,8 @@ def read_cbor_batch(body: bytes) -> Batch:
     digest = sha256(body).digest()
     parts = body.split(_STATEMENT_PREFIX)
     head = parts[0]
-    if len(parts) > 1 and (not head or head == encode_head(4, len(parts) - 1)):
+    count = len(parts) - 1  # too high if a statement quotes another, so only ``split_items`` may refuse a batch for it
+    if 0 < count <= BATCH_STATEMENTS_MAX and (not head or head == encode_head(4, count)):
         return _batch([_STATEMENT_PREFIX + part for part in parts[1:]], digest, partial(split_items, body))
     return _batch(split_items(body), digest)
 
