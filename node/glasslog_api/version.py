@@ -2,6 +2,6 @@
 
 from __future__ import annotations
 
-from glasslog_host.install_command_hints import read_version
+from glasslog_host.version import read_version
 
 __version__ = read_version()

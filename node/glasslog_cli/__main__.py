@@ -76,7 +76,7 @@ def run(arguments: list[str]) -> int:
 
 def _print_version(*, as_json: bool) -> None:
     """Print the name and version without loading Typer."""
-    from glasslog_host.install_command_hints import NAME, read_version
+    from glasslog_host.version import NAME, read_version
 
     if as_json:
         print_json({"name": NAME, "version": read_version()})

@@ -17,7 +17,7 @@ from typing import Literal, TextIO, cast
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError, TemporaryError
 from glasslog_host.files.file_io import describe_os_error
-from glasslog_host.install_command_hints import advise_import
+from glasslog_host.install_hints import advise_import
 from glasslog_host.shell_commands import COMMAND_START
 
 EXIT_BROKEN = 1  # a check failed

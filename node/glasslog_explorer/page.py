@@ -15,8 +15,8 @@ from glasslog.encoding.codec import is_name
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.page_settings import COPIES_MAX, PAGE_BYTES_MAX, Copy, Network, normalize_address
-from glasslog_host.install_command_hints import read_version
 from glasslog_host.text_files import TextError, decode_text, quote
+from glasslog_host.version import read_version
 
 BUILT = Path(__file__).with_name("built") / "explorer.html"
 COPIES_BYTES_MAX = 1 << 20

@@ -194,7 +194,7 @@ def open_cluster(
     try:
         distributed: Any = import_module("distributed")  # only partly typed
     except ImportError as error:
-        from glasslog_host.install_command_hints import advise_extra
+        from glasslog_host.install_hints import advise_extra
 
         fact = "a cluster needs dask.distributed, which is not installed"
         raise OperatingError("EXTRA-01", fact, advise_extra("cluster")) from error

@@ -15,7 +15,7 @@ from pathlib import Path
 from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.progress_steps import READING_BYTES
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from glasslog_host.task_executors import open_cluster
 
 _START_SECONDS = 120.0

@@ -408,7 +408,7 @@ def test_without_the_extra_only_a_token_is_refused() -> None:
     program += f"print(run({[*new().split(), '--governance', uri()]}), run({new().split()}))"
     done = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True)
     assert done.stdout.endswith("2 0\n")
-    assert re.fullmatch(r"EXTRA-01 .* Next: .* install .*\[pkcs11\]'\n", done.stderr)
+    assert re.fullmatch(r"EXTRA-01 .* Next: .* install .*'python-pkcs11\S+'\n", done.stderr)
 
 
 # --- in encrypted files -----------------------------------------------------------------------------

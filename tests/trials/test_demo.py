@@ -306,7 +306,7 @@ def test_with_only_the_node_extra_the_demo_names_the_missing_extra_before_it_sta
     )
     assert done.returncode != 0
     assert "EXTRA-01" in done.stderr
-    assert "[lab]" in done.stderr
+    assert "numpy>=2" in done.stderr
     assert not (tmp_path / "kept").exists()
 
 

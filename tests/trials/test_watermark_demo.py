@@ -100,8 +100,6 @@ def test_what_it_cannot_do_is_refused_before_anything_starts(tmp_path: Path, mon
     for name in [one for one in sys.modules if one.startswith("glasslog_trials.watermark_demo.")]:
         monkeypatch.delitem(sys.modules, name)
     monkeypatch.setitem(sys.modules, "numpy", None)
-    with pytest.raises(
-        OperatingError, match=r"^EXTRA-01 --distillation needs numpy, .* Next: .* install .*\[detect\]'"
-    ):
+    with pytest.raises(OperatingError, match=r"^EXTRA-01 --distillation needs numpy, .* Next: .* install .*'numpy>=2'"):
         demo_command.command(taken=True, keep=kept)
     assert not kept.exists()

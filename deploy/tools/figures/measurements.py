@@ -11,8 +11,8 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-from glasslog_host.install_command_hints import read_version
 from glasslog_host.processor_count import count_processors
+from glasslog_host.version import read_version
 from glasslog_trials.bench.compare.process_cost import OtherWork
 from glasslog_trials.bench.compare.result_types import QUIET_PROCESSORS
 

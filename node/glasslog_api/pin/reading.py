@@ -35,7 +35,7 @@ from glasslog_artifacts.weights.readers.random_access import is_transient
 from glasslog_artifacts.weights.reading_versions import list_versions
 from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:

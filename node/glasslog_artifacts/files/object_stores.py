@@ -560,7 +560,7 @@ def _connect(url: str, scheme: str, text: str) -> tuple[Any, str]:
 
 
 def _refuse_missing(scheme: str, text: str, error: ImportError) -> NoReturn:
-    from glasslog_host.install_command_hints import advise_extra, advise_packages
+    from glasslog_host.install_hints import advise_extra, advise_packages
 
     package = "s3fs" if scheme in _S3 else _PACKAGES.get(scheme, "fsspec" if error.name == "fsspec" else None)
     if package is None:

@@ -79,7 +79,7 @@ def import_hub(url: str) -> Foreign:
         for part in ("constants", "errors", "utils"):
             import_module(f"huggingface_hub.{part}")
     except ImportError as error:
-        from glasslog_host.install_command_hints import advise_extra
+        from glasslog_host.install_hints import advise_extra
 
         raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
     return hub

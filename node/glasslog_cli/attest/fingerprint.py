@@ -16,7 +16,7 @@ from glasslog_cli.model.local_weights import FollowLinks, Main
 from glasslog_cli.options import location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 
 if TYPE_CHECKING:
     from glasslog.encoding.statement import Statement

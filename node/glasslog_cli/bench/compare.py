@@ -19,8 +19,8 @@ import typer
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.errors import refuse
 from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_host.install_command_hints import read_version
 from glasslog_host.processor_count import count_processors
+from glasslog_host.version import read_version
 from glasslog_trials.bench.compare.result_types import BenchSettings, Result, Row, Unmeasured, Verdict, make_environment
 from glasslog_trials.bench.compare.runner import TRIALS, choose, measure_rows
 from glasslog_trials.testnet_runner import THIS, Installation

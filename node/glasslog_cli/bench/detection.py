@@ -13,7 +13,7 @@ from glasslog_cli.attest.fingerprint import require_numpy
 from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.install_hints import lacks_package
 
 if TYPE_CHECKING:
     from glasslog_trials.bench.overlap import OverlapEstimate

@@ -20,7 +20,7 @@ from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from glasslog_host.shell_commands import format_command
 from glasslog_trials.demo.progress_bar import PrintLine, Screen, is_terminal
 from glasslog_trials.demo.scenario import DemoResult, create_network, run_demo

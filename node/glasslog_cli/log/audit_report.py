@@ -36,7 +36,7 @@ from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.output_files import write_output
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from glasslog_reader.reporting import shared_wording as wording
 from glasslog_reader.reporting.signature import ExaminerKeys, open_examiner_keys
 

@@ -24,9 +24,9 @@ from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files.export_times import record_export
 from glasslog_host.files.output_files import find_secret
-from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command, format_serve_command
+from glasslog_host.version import read_version
 from glasslog_reader.log_view import LogView
 from glasslog_reader.mirror.explorer_site import (
     PAGE,

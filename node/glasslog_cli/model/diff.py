@@ -97,7 +97,7 @@ def _measure_closeness(
     if any(is_document(path) for path, _ in sides):
         return None
     if find_spec("numpy") is None:
-        from glasslog_host.install_command_hints import advise_extra
+        from glasslog_host.install_hints import advise_extra
 
         print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
         return None

@@ -34,8 +34,8 @@ from glasslog_cli.output import (
 from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.client_errors import ClientError
-from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import running_as_service, wait_until_unused
+from glasslog_host.version import read_version
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
 from glasslog_node.repair.fatal_signals import execute_again, on_fatal_signal, take_fatal_signal

@@ -29,7 +29,7 @@ from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
 from glasslog_host.files.locks import is_held
-from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.install_hints import lacks_package
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote

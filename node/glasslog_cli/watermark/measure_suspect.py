@@ -263,7 +263,7 @@ def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: st
     """Return the attestation that commits to a measurement table before the watermark's secret is revealed."""
     from glasslog.detection.watermark.finding import make_pending
     from glasslog.predicates.field_types import Organisation, Resource
-    from glasslog_host.install_command_hints import NAME, read_version
+    from glasslog_host.version import NAME, read_version
 
     program, by = Resource(name=f"{NAME} {read_version()}"), Organisation(name=examiner)
     with as_operating():

@@ -133,7 +133,7 @@ def _make_pending(measured: WeightInputs, name: str, given: WeightOptions, exami
     from glasslog.detection.watermark.weight_testing import make_weight_pending
     from glasslog.predicates.examiner_results import SuspectSource
     from glasslog.predicates.field_types import TENSORS, Organisation, Resource
-    from glasslog_host.install_command_hints import NAME, read_version
+    from glasslog_host.version import NAME, read_version
 
     with as_operating():
         source = SuspectSource(description=given.source, independent=given.independent) if given.source else None

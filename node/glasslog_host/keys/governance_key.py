@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from glasslog_host.keys.pkcs11_uri import TokenUri, is_uri
 
 if TYPE_CHECKING:

@@ -57,7 +57,7 @@ class Evaluator:
         try:
             from glasslog_lab.derivation import rounding_bounds
         except ImportError as error:
-            from glasslog_host.install_command_hints import advise_extra
+            from glasslog_host.install_hints import advise_extra
 
             fact = "recomputing a cast or a merge needs NumPy, which is not installed"
             raise OperatingError("EXTRA-01", fact, advise_extra("lab")) from error

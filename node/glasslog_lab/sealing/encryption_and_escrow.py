@@ -24,7 +24,7 @@ from glasslog.sealing.escrow import (
     digest_share,
 )
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 
 
 class _Sharing(Protocol):

@@ -20,7 +20,7 @@ import trio
 
 from glasslog.consensus.messages import LINK_VERSION
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog_host.install_command_hints import NAME, read_version
+from glasslog_host.version import NAME, read_version
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import (
     DEFAULT_TIMEOUTS,

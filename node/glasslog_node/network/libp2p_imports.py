@@ -22,7 +22,7 @@ from types import ModuleType
 from typing import NoReturn
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import format_install_command
+from glasslog_host.install_hints import advise_packages
 
 VERSION = "0.8.1"
 BUNDLED = Path(__file__).parents[2] / "glasslog_bundled"
@@ -122,7 +122,7 @@ def check_version() -> None:
     except importlib.metadata.PackageNotFoundError:
         found = "none"
     if found != VERSION:
-        step = format_install_command("--no-deps", f"libp2p=={VERSION}")
+        step = advise_packages("--no-deps", f"libp2p=={VERSION}")
         raise OperatingError("NET-02", f"libp2p {VERSION} is required, found {found}", step)
 
 

@@ -21,8 +21,8 @@ from glasslog.consensus.replica import Replica
 from glasslog.ledger.entry import Member
 from glasslog.ledger.independence import name_jurisdiction
 from glasslog_host.errors import StoreError
-from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
+from glasslog_host.version import read_version
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations.connection_advice import suggest_for_missing
 from glasslog_node.operations.lone_validator import explain_state_loss

@@ -24,10 +24,10 @@ from glasslog.claims.rules.verdicts import Judgement, check_claims
 from glasslog.errors import ProtocolError
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, open_cluster
+from glasslog_host.version import NAME, read_version
 from glasslog_reader.auditing.cluster_checks import ClusterChecker
 from glasslog_reader.auditing.copy_identity import identify_copy
 from glasslog_reader.auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges

@@ -15,7 +15,7 @@ import trio
 
 from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from glasslog_trials.demo.cast import (
     BASE,
     COPY,

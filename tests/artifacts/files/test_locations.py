@@ -21,7 +21,7 @@ from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.model_files import list_entries
 from glasslog_artifacts.weights.tensor_access import find_tensors
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.install_hints import advise_extra
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_given, make_safetensors, onnx_of, tensors_of
 

@@ -286,6 +286,6 @@ def test_missing_renderer_names_the_extra(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "jinja2.py").write_text("raise ModuleNotFoundError(\"No module named 'jinja2'\", name='jinja2')\n")
     path = f"{tmp_path}:{os.environ.get('PYTHONPATH', '')}"
     done = glasslog_process(folder, "--replay", "bundle.zip", "--format", "html", "-o", "x.html", PYTHONPATH=path)
-    assert (done.returncode, "[report]'" in done.stderr) == (2, True)
+    assert (done.returncode, "fpdf2" in done.stderr) == (2, True)
     plain = glasslog_process(folder, "--replay", "bundle.zip", "--format", "json", "-o", "x.json", PYTHONPATH=path)
     assert plain.returncode == 0

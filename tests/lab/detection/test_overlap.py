@@ -632,4 +632,4 @@ def test_numpy_is_named_where_it_is_missing(tmp_path: Path) -> None:
         environment = os.environ | {"PYTHONPATH": str(tmp_path)}
         done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=PATIENCE, check=False)
         assert done.returncode != 0
-        assert all(part in done.stdout + done.stderr for part in ("EXTRA-01", "numpy", "[lab]")), done
+        assert all(part in done.stdout + done.stderr for part in ("EXTRA-01", "numpy>=2", "fsspec")), done

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from glasslog_host.install_command_hints import read_version
+from glasslog_host.version import read_version
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import DuplicateReported, Endpoint, MessageReceived, PeerConnected, PeerLost
 from node.network_rig import GENESIS, QUICK, Town, next_event, run, running, seed_of, until

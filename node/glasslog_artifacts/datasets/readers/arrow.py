@@ -28,7 +28,7 @@ from glasslog_artifacts.datasets.readers.magic_bytes import identify_error_page,
 from glasslog_artifacts.datasets.readers.source_files import InputFile
 from glasslog_artifacts.datasets.record_digests import Record, RecordColumn
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.install_hints import lacks_package
 from glasslog_host.text_files import quote
 
 _FAILURES = (OSError, ValueError, TypeError, ArithmeticError, RecursionError)  # in addition to pyarrow's own

@@ -21,7 +21,7 @@ from glasslog_artifacts.datasets.readers.tar import group_into_chunks
 from glasslog_artifacts.datasets.readers.whole_files import CONTENT_BYTES_MAX, FilesChunk
 from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, Record, read_file
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.install_hints import lacks_package
 from glasslog_host.text_files import quote
 
 _HEADER_BYTES_MAX = 1 << 20

@@ -14,7 +14,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import FINGERPRINT_TEST, GradedFinding, Method, NullCalibration, TestedRule
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.text.sentences import say
-from glasslog_host.install_command_hints import NAME, read_version
+from glasslog_host.version import NAME, read_version
 from glasslog_lab.detection.fingerprint.attestations import METHOD, LoggedFingerprint
 from glasslog_lab.detection.fingerprint.declared_lineage import DeclaredLineage
 from glasslog_lab.detection.fingerprint.extraction import LEFT_MIN

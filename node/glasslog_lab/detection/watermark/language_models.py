@@ -29,7 +29,7 @@ from glasslog_artifacts.weights.model_files import Progress, list_files, open_fi
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_host.install_command_hints import advise_packages, lacks_package
+from glasslog_host.install_hints import advise_packages, lacks_package
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.watermark.pair_scores import Passage, RankedScores, Scores, Tokens
 from glasslog_lab.detection.watermark.plan_settings import Settings

@@ -23,8 +23,8 @@ from glasslog.predicates.schema import dump_record
 from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_read, read_small, write_atomically
-from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.text_files import TextError, decode_text, quote
+from glasslog_host.version import NAME, read_version
 from glasslog_lab.detection.watermark.key_file import Use
 from glasslog_lab.detection.watermark.plan_settings import (
     OWNER_WEIGHTING,

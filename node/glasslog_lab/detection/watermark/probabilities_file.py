@@ -12,7 +12,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from glasslog_host.errors import refuse
-from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.install_hints import lacks_package
 from glasslog_lab.detection.watermark.measurement_plan import FILE_BYTES_MAX, PROBABILITIES, TEXTS, TOKENIZER, Plan
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.install_hints import lacks_package
 from glasslog_lab.detection.watermark.pair_scores import Passage
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.detection.watermark.token_eligibility import Vocabulary

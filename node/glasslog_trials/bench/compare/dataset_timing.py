@@ -7,7 +7,7 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-from glasslog_host.install_command_hints import advise_packages
+from glasslog_host.install_hints import advise_packages
 from glasslog_trials.bench.compare import dataset_baselines
 from glasslog_trials.bench.compare.process_cost import Cost, run
 from glasslog_trials.bench.compare.result_types import BenchSettings, MissingPrerequisiteError
