@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
-from glasslog.text.pasted_text import clean_value
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, write_private
 from glasslog_host.files.user_folders import find_config_folder
@@ -197,7 +196,7 @@ def resolve_explicit(kind: str, given: Given) -> Setting | None:
     if given is not None:
         return Setting(os.fspath(given), OPTION)
     value = os.environ.get(VARIABLES[kind])
-    if value and (cleaned := clean_value(value)).startswith(URL_PREFIXES):  # a CI variable often ends in a newline
+    if value and (cleaned := value.strip()).startswith(URL_PREFIXES):  # a CI variable often ends in a newline
         value = cleaned
     return Setting(value, ENVIRONMENT) if value else None
 

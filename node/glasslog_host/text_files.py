@@ -9,8 +9,6 @@ import re
 from contextlib import suppress
 from typing import Any, cast
 
-from glasslog.text.pasted_text import clean_lines
-
 # Byte order marks that Windows editors and shells add. UTF-32's comes first because UTF-16's is its prefix.
 MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
@@ -90,14 +88,12 @@ def plain_lines(data: bytes, size_max: int) -> bytes:
         return data
 
 
-def pasted_lines(data: bytes, size_max: int) -> bytes:
-    """Normalise a small file that travels between people, as ``plain_lines`` and ``clean_lines`` do."""
+def trimmed_lines(data: bytes, size_max: int) -> bytes:
+    """Return ``plain_lines`` without white space around the text or at line ends, and with one final line ending."""
     if len(data) > size_max:
         return data
-    try:
-        return clean_lines(decode_text(data)).encode()
-    except ValueError:
-        return data
+    lines = plain_lines(data, size_max).strip().splitlines()
+    return b"".join(line.rstrip() + b"\n" for line in lines)
 
 
 def parse_table(data: bytes, *, is_json: bool = False) -> dict[str, Any]:

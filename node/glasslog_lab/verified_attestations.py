@@ -13,7 +13,7 @@ from glasslog.ledger.timestamps import day_of
 from glasslog.trust.policy import POLICY_BYTES_MAX, Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ def read_trust_policy(path: Path | None, *, witnesses: bool = False) -> Policy:
     if path is None:
         raise OperatingError("EXPORT-05", "no trust policy was given to verify the log with", "give --policy")
     try:
-        text = pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+        text = trimmed_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
         return read_policy(text, witnesses=witnesses)
     except ProtocolError as error:
         if error.code == "POLICY-12":

@@ -37,7 +37,7 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
 from glasslog_host.node_address import split_address
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 
 _CARD, _SIGNATURE, _GENESIS, _KEY = "glasslog-card/", "glasslog-signature/", "glasslog-genesis/", "glasslog-key/"
 _VERSION = "v1"
@@ -214,7 +214,7 @@ def is_card(path: Path) -> bool:
     """Return whether a file claims to be a member card. A pipe does not, because it can be read only once."""
     if not os.path.isfile(path):  # noqa: PTH113 - never raises
         return False
-    return pasted_lines(read_small(path, _ANY_FILE_BYTES_MAX), _ANY_FILE_BYTES_MAX).startswith(_CARD.encode())
+    return trimmed_lines(read_small(path, _ANY_FILE_BYTES_MAX), _ANY_FILE_BYTES_MAX).startswith(_CARD.encode())
 
 
 def read_bootstrap_files(paths: Iterable[Path]) -> BootstrapFiles:
@@ -246,7 +246,7 @@ def read_bootstrap_files(paths: Iterable[Path]) -> BootstrapFiles:
 
 
 def _read(path: Path) -> Card | Signature | NetworkGenesis:
-    data = pasted_lines(read_small(path, GENESIS_FILE_BYTES_MAX), GENESIS_FILE_BYTES_MAX)
+    data = trimmed_lines(read_small(path, GENESIS_FILE_BYTES_MAX), GENESIS_FILE_BYTES_MAX)
     text = data.decode("ascii", "replace").rstrip("\n") + "\n"
     if text.startswith(_KEY):
         refuse("FOUND-08", f"{path} is a secret key")

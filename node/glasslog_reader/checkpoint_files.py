@@ -14,7 +14,7 @@ from glasslog.errors import MissingError, ProtocolError
 from glasslog.trust.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import read_small
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 
 _DASH = "\u2014".encode()  # begins a signature line
 
@@ -37,7 +37,7 @@ def restore_signed_text(data: bytes) -> bytes:
 
     A file that already has a valid form is returned unchanged, because signed lines may end in spaces.
     """
-    cleaned = pasted_lines(data, PROOF_BYTES_MAX)
+    cleaned = trimmed_lines(data, PROOF_BYTES_MAX)
     for text in (data, data.replace(b"\r\n", b"\n"), cleaned, _join_signature_lines(cleaned)):
         with suppress(ProtocolError):
             check_signed_text(text)

@@ -11,12 +11,12 @@ from glasslog.errors import ProtocolError
 from glasslog.trust.policy import POLICY_BYTES_MAX, Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 
 
 def read_policy_file(path: Path) -> bytes:
-    """Return a trust policy file's text, without what an editor or a mail program added."""
-    return pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+    """Return a trust policy file's text, without the encoding and white space that an editor added."""
+    return trimmed_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
 
 
 def load_policy(path: Path, *, witnesses: bool = False) -> Policy:

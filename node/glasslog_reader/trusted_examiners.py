@@ -11,7 +11,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from glasslog.claims.index.publisher_names import find_author, find_id
-from glasslog.text.pasted_text import clean_name
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 
@@ -30,7 +29,7 @@ def read_trust(given: str | Iterable[str] | None) -> tuple[str, ...]:
     Raises:
         OperatingError: ASSESS-04, a value is empty or cannot be an author.
     """
-    names = [clean_name(each) for each in ([given] if isinstance(given, str) else given or ())]
+    names = [each.strip() for each in ([given] if isinstance(given, str) else given or ())]
     for name in names:
         if not _AUTHOR.fullmatch(name):
             refuse("ASSESS-04", f"the trusted examiner {quote(name)} is neither a name nor a publisher's ID")

@@ -1,12 +1,11 @@
-"""Values and small files are read as they arrive from a mail, a chat, a web page or a CI variable."""
+"""Pasted values and small files are read in spite of white space. With markup they get an error, and no verdict."""
 
+import re
 import textwrap
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from glasslog.text.pasted_text import clean_lines, clean_value
+from glasslog_host.errors import OperatingError
 from glasslog_host.files.genesis_file import load_genesis
 from glasslog_host.keys.key_files import read_token
 from glasslog_reader.checkpoint_files import read_note_file
@@ -18,15 +17,17 @@ FILE_FORMS = {
     "no final newline": str.rstrip,
     "blank lines around": lambda text: f"\n\n{text}\n\n",
     "spaces at line ends": lambda text: text.replace("\n", " \n"),
-    "indented": lambda text: textwrap.indent(text, "    "),
+    "CRLF": lambda text: text.replace("\n", "\r\n"),
+    "byte order mark": lambda text: f"\ufeff{text}",
+}
+MARKED_UP = {
     "quoted in a reply": lambda text: textwrap.indent(text, "> > ", lambda _: True).replace("\n", "\r\n"),
     "code fence": lambda text: f"```text\n{text}```",
     "in quotation marks": lambda text: f"\u201c{text.strip()}\u201d",
     "below an attribution": lambda text: "On Monday, the lab wrote:\n" + textwrap.indent(text, "> ", lambda _: True),
-    "byte order mark": lambda text: f"\ufeff{text}",
     "no-break spaces": lambda text: text.replace(" ", "\u00a0"),
 }
-VALUE_FORMS = ("{}", " {}\r\n", "`{}`", "\u201c{}\u201d.", "<{}>", "\u200b{}\u00a0")
+VALUE_FORMS = ("{}", " {}\r\n", "{}\u00a0")
 OTHER_FACTS = " --placed 2026-01-01 --access weights"
 in_every_form = pytest.mark.parametrize("paste", FILE_FORMS.values(), ids=FILE_FORMS)
 
@@ -52,6 +53,22 @@ def test_a_trust_policy_a_genesis_and_a_token(paste, release, shared_network, tm
     assert load_genesis(tmp_path / "genesis").hash == load_genesis(genesis).hash
     (tmp_path / "token").chmod(0o600)
     assert read_token(tmp_path / "token") == read_token(lab.config.token_path)
+
+
+@pytest.mark.parametrize("paste", MARKED_UP.values(), ids=MARKED_UP)
+def test_markup_in_a_file_is_refused_with_its_line(paste, release, shared_network, tmp_path):
+    folder, lab = release
+    genesis = shared_network.policy_path.with_name("genesis")
+    for original in (shared_network.policy_path, genesis):
+        (tmp_path / original.name).write_bytes(paste(original.read_text()).encode())
+    refused = run_cli("verify", folder, "--publisher", lab.name, "--policy", tmp_path / "policy")
+    assert refused.returncode == 2
+    assert re.search(r"policy: .*line \d", refused.stderr), refused
+    with pytest.raises(OperatingError, match="line 1"):
+        load_genesis(tmp_path / "genesis")
+
+    (tmp_path / "checkpoint").write_bytes(paste(read_note_file(folder / "glasslog.proof").decode()).encode())
+    assert run_cli("verify", tmp_path / "checkpoint", "--policy", shared_network.policy_path).returncode == 2
 
 
 @pytest.mark.extended
@@ -82,14 +99,14 @@ def test_an_author_an_address_and_a_digest(form, release, shared_network, tmp_pa
 
 
 @pytest.mark.extended
-def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp_path):
+def test_a_request_is_found_in_a_mail_and_two_are_ambiguous(shared_network, tmp_path):
     url, sponsor = next(iter(shared_network.relays.items()))
     machine, options = Machine(tmp_path), ("--sponsor", url, "--policy", shared_network.policy_path)
     printed = [machine.run("publisher", "new", label, *options).stdout for label in ("pasted-a", "pasted-b")]
     line = next(line for line in printed[0].splitlines() if line.startswith("glasslog-publisher-request:"))
-    reply = "On Monday, the lab wrote:\n" + textwrap.indent(textwrap.fill(f"Please admit {line}\nThanks", 30), "> ")
+    mail = textwrap.fill(f"Please admit {line}\nThanks", 30)
     admit = ("publisher", "admit", "--node", sponsor.config_path)
-    for text in (f"`{line}`", reply, printed[0]):
+    for text in (f"`{line}`", mail, printed[0]):
         assert "pasted-a@" in machine.run(*admit, text).stdout
     assert "2 different requests" in machine.run(*admit, "".join(printed), status=2).stderr
     assert "incomplete" in machine.run(*admit, line[:-9], status=2).stderr
@@ -110,12 +127,6 @@ def test_a_damaged_checkpoint_is_read_or_gets_no_verdict(paste, status, release,
     file = tmp_path / "checkpoint"
     file.write_bytes(paste(read_note_file(release[0] / "glasslog.proof").decode()).encode())
     assert run_cli("verify", file, "--policy", shared_network.policy_path).returncode == status
-
-
-def test_an_authors_name_may_end_a_sentence(release, shared_network):
-    folder, lab = release
-    trust = ("--policy", shared_network.policy_path, "--license", "\u201cmit\u201d")
-    assert run_cli("verify", folder, "--publisher", f"{lab.name}.", *trust).returncode == 0
 
 
 def test_a_name_in_quotation_marks_is_not_published(release):
@@ -153,12 +164,3 @@ def test_free_text_is_left_as_it_is(tmp_path):
         "attest", "dataset", "rows.jsonl", "--source", "synthetic", "--version", text.strip(), cwd=tmp_path
     )
     assert text.strip() in attested.stdout
-
-
-@pytest.mark.extended
-@given(
-    st.text(" \t\r\n>`\"'<a0\u00a0\u200b", max_size=12).filter(lambda text: text.count("`") < 6)
-)  # a fence may name a language
-def test_cleaning_removes_no_letter_or_digit(text):
-    for cleaned in (clean_lines(text), clean_value(text)):
-        assert [*filter(str.isalnum, cleaned)] == [*filter(str.isalnum, text)]

@@ -6,15 +6,15 @@ import re
 from typing import Any
 
 from glasslog.predicates.licences import check_licence, correct_case
-from glasslog.text.pasted_text import clean_value
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_api.verify.rules.requirements import split_name
 from glasslog_artifacts.weights.attestation import check_facts
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 
-# Control characters, line separators, the zero-width space, the byte order mark and text-direction overrides.
-_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff]")
+# Control characters, line separators, invisible characters, and marks that change the direction of text.
+_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\xad\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff]")
+_QUOTATION_MARKS = "`\"'<>\u00ab\u00bb\u2018\u2019\u201c\u201d\u201e"  # a name is permanent, so these are refused
 
 
 def read_facts(project: Project, name: str | None, licence: str | None, description: str | None) -> dict[str, Any]:
@@ -27,12 +27,13 @@ def read_facts(project: Project, name: str | None, licence: str | None, descript
         refuse("PUBLISH-01", f"the name {quote(name)} has no version", f"add one, as in --name {short}@1")
     _check_text("name", short)
     _check_text("version", version)
-    if (bare := clean_value(name)) != name:
+    if name[-1] in _QUOTATION_MARKS:
+        bare = name.strip(_QUOTATION_MARKS)
         refuse("PUBLISH-01", f"the name {name[:200]!a} was pasted with other characters", f"use --name {quote(bare)}")
     if not licence:
         step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
         refuse("PUBLISH-01", "the model has no licence", step)
-    licence = correct_case(clean_value(licence))
+    licence = correct_case(licence.strip())
     if (objection := check_licence(licence)) is not None:
         refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
     description = description or project.model.get("description")

@@ -15,7 +15,7 @@ from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB, Transpare
 from glasslog.trust.policy import Bft, Policy
 from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 from glasslog_reader.trust_files import about_file, read_policy_file
 
 KEYS_FILE = "receipt-keys"
@@ -41,7 +41,7 @@ class Trust:
         command = format_command("log", "policy", "receipt-keys", "-o", path, log="LOG", policy=policy)
         step = f"create one: {command}, where LOG is the log's address or a copy"
         with about_file(path, step):
-            keyring = parse_keyring(pasted_lines(read_small(path, KEYRING_BYTES_MAX, step), KEYRING_BYTES_MAX))
+            keyring = parse_keyring(trimmed_lines(read_small(path, KEYRING_BYTES_MAX, step), KEYRING_BYTES_MAX))
         names = {member.name for member in bft.members}
         return cls(bft, {name: own for name, own in keyring.items() if name in names})
 

@@ -26,7 +26,7 @@ from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 
 _MAGIC = "glasslog-genesis/v1"
 GENESIS_FILE_BYTES_MAX = 32 << 20
@@ -92,7 +92,7 @@ def parse_genesis(text: str) -> NetworkGenesis:
     """
     lines = text.split("\n")
     if not lines[0].startswith(f"{_MAGIC} "):
-        raise OperatingError("GENESIS-05", "not a genesis file of this version")
+        raise OperatingError("GENESIS-05", "line 1 does not begin a genesis file of this version")
     if lines[-1] or not 3 <= len(lines) <= MEMBERS_MAX + 3:
         raise OperatingError("GENESIS-05", "the file is truncated or has the wrong number of lines")
     network = _read_leaves(tuple(_leaf(number, line) for number, line in enumerate(lines[1:-1], 2)))
@@ -108,11 +108,9 @@ def load_genesis(path: Path) -> NetworkGenesis:
         OperatingError: FILE-01 unreadable, GENESIS-05 not such a file, or any rule that its leaves break.
     """
     step = "check the path; for a node it is `genesis` in the configuration"
-    data = pasted_lines(read_small(path, GENESIS_FILE_BYTES_MAX, step), GENESIS_FILE_BYTES_MAX)
-    if not data.isascii():
-        raise OperatingError("GENESIS-05", f"{path}: not a genesis file")
+    data = trimmed_lines(read_small(path, GENESIS_FILE_BYTES_MAX, step), GENESIS_FILE_BYTES_MAX)
     try:
-        return parse_genesis(data.decode("ascii"))
+        return parse_genesis(data.decode("ascii", "replace"))
     except (ProtocolError, OperatingError) as e:
         raise OperatingError(e.code, f"{path}: {e.fact}", _OTHER_COPY) from e
 

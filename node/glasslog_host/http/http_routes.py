@@ -14,7 +14,6 @@ from ipaddress import IPv6Address, ip_address, ip_network
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from glasslog.text.pasted_text import clean_value
 from glasslog_host.node_address import UNIX_PREFIX
 
 AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
@@ -96,7 +95,7 @@ def _find_proxy(scheme: str, name: str, host: str) -> str | None:
         return None
     from urllib.request import getproxies, proxy_bypass  # lazy: slow to import, and most nodes are local
 
-    proxies = {kind: clean_value(value) for kind, value in getproxies().items()}
+    proxies = {kind: value.strip() for kind, value in getproxies().items()}
     general = proxies.get("all", "")
     # all_proxy often names a SOCKS proxy for other programs, on a machine that also has a direct route.
     proxy = proxies.get(scheme) or (None if general.lower().startswith("socks") else general)

@@ -30,7 +30,7 @@ from glasslog_host.files.file_io import NONBLOCK, PLAIN, cannot_read, cannot_wri
 from glasslog_host.files.file_permissions import advise_privacy, is_private
 from glasslog_host.files.node_owner import make_folder
 from glasslog_host.keys.passphrases import KdfParams, decrypt, encrypt, find_passphrases
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 
 SEED_BYTES = 32
 SECRET_FILE_BYTES_MAX = 4_096
@@ -112,7 +112,7 @@ def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, KeyEncrypti
     lines = text.split("\n")
     words = lines[0].split(" ")
     if words[0] not in (_MAGIC, _MAGIC_ENCRYPTED):
-        raise OperatingError("KEY-04", f"{path} is not a key file of this version", _DAMAGED)
+        raise OperatingError("KEY-04", f"{path} is not a key file of this version: see line 1", _DAMAGED)
     seeds, needed = (_SEED_ENCRYPTED, 5) if words[0] == _MAGIC_ENCRYPTED else (_SEED, 4)
     if len(lines) != needed or lines[-1] or len(words) != 3 or not seeds.fullmatch(lines[-3]):
         raise OperatingError("KEY-04", f"{path} is truncated or was edited", _DAMAGED)
@@ -252,7 +252,7 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
             status = os.fstat(file.fileno())
             if not stat.S_ISREG(status.st_mode):
                 raise OperatingError("FILE-01", f"{path} is not a regular file", "put the file itself at that path")
-            data = pasted_lines(file.read(SECRET_FILE_BYTES_MAX + 1), SECRET_FILE_BYTES_MAX)
+            data = trimmed_lines(file.read(SECRET_FILE_BYTES_MAX + 1), SECRET_FILE_BYTES_MAX)
             if not is_private(status):
                 fact = f"{path} is readable by others (mode {status.st_mode & 0o777:04o})"
                 step = advise_privacy(path, status)

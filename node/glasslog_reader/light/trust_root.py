@@ -20,7 +20,7 @@ from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.files.file_io import describe_os_error
 from glasslog_host.files.genesis_file import load_genesis
 from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 from glasslog_reader.checkpoint_files import read_checkpoint, read_note_file
 from glasslog_reader.sources import Upstream
 from glasslog_reader.sources.entry_reader import SourceReader
@@ -190,7 +190,7 @@ def read_trust_root(policy: str | Path | None, genesis: str | Path | None, check
             trusted = TrustedLog.from_genesis(load_genesis(Path(genesis)).leaves)
     try:
         if policy is not None:
-            data = pasted_lines(read_bounded(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+            data = trimmed_lines(read_bounded(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
             named = TrustedLog.from_policy(read_policy(data, witnesses=True))
             trusted = replace(named, genesis_hash=trusted.genesis_hash)
         if checkpoint is not None:

@@ -21,7 +21,7 @@ def encode_request(key_set: Statement) -> str:
 def decode_request(text: str) -> Statement:
     """Return the key set of the one request in a text, without verifying it.
 
-    The text may be a quoted mail, or all that `glasslog publisher new` printed.
+    The text may be a mail, or all that `glasslog publisher new` printed.
 
     Raises:
         DecodeError: ENVELOPE-01, the text has no complete request, or several different ones.

@@ -11,7 +11,6 @@ from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
-from glasslog.text.pasted_text import clean_name, clean_value
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.result import Reason
@@ -234,7 +233,7 @@ class Requirements:
 
 def _list_authors(given: OneOrMany | None) -> tuple[str, ...]:
     """Return authors as the log spells them. Names and IDs are in lower case, which mail programs may change."""
-    authors = map(clean_name, list_values(given))
+    authors = map(str.strip, list_values(given))
     return tuple(dict.fromkeys(author.lower() if author.isascii() else author for author in authors))
 
 
@@ -248,7 +247,7 @@ def _parse_accepted(given: Accept | None) -> tuple[tuple[int, ...], tuple[str, .
     indices: list[int] = []
     codes: list[str] = []
     for value in given:
-        text = clean_value(str(value))
+        text = str(value).strip()
         if text.isascii() and text.isdecimal():
             indices.append(int(text))
         elif text in _CODES_WITHOUT_INDEX:
@@ -271,7 +270,7 @@ def _has_name(pin: Pin, name: str, commit: str | None) -> bool:
 def _check_license(text: str) -> str:
     from glasslog.predicates.licences import check_licence, correct_case
 
-    licence = correct_case(clean_value(text))
+    licence = correct_case(text.strip())
     if (objection := check_licence(licence)) is not None:
         refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")
     return licence

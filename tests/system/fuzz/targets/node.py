@@ -18,7 +18,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis, print_genesis
 from glasslog_host.keys.key_files import Purpose, SecretKey, decode_key, decode_token, encode_key
 from glasslog_host.node_address import is_loopback
-from glasslog_host.text_files import pasted_lines
+from glasslog_host.text_files import trimmed_lines
 from glasslog_node.config import load_config
 from glasslog_reader.checkpoint_files import check_signed_text, read_note_file
 from glasslog_reader.sources.static_tiles import TlogSource
@@ -62,7 +62,7 @@ def run_config(data: bytes) -> None:
 
 def run_genesis(data: bytes) -> None:
     network = load_genesis(MemoryPath.of(data))
-    plain = pasted_lines(data, len(data))  # what an editor or pasting adds is no part of it
+    plain = trimmed_lines(data, len(data))  # what an editor adds is no part of it
     assert print_genesis(network).encode() == plain, "accepted, and printed otherwise"
     assert network.hash == network.membership.genesis_hash
 
