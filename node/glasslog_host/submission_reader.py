@@ -242,7 +242,7 @@ def _array_head(body: bytes, at: int) -> tuple[int, int]:
 
 def _text(body: bytes) -> str:
     try:
-        return body.decode("utf-8")
+        return body.decode("utf-8").removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         raise _malformed(f"not UTF-8 at byte {error.start}") from None
 
@@ -261,7 +261,7 @@ def _value_end(text: str, at: int) -> int:
     try:
         return _DECODER.raw_decode(text, at)[1]
     except json.JSONDecodeError as error:
-        raise _malformed(f"{error.msg.lower()} at character {error.pos}") from None
+        raise _malformed(f"{error.msg.lower().removesuffix(' at')} at character {error.pos}") from None
     except ValueError, RecursionError:
         raise _malformed(f"the value at character {at} has too long a number or is nested too deeply") from None
 

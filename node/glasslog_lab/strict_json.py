@@ -53,7 +53,8 @@ def load_json(data: bytes, where: str) -> Json:
         if not error.doc[error.pos :].strip() or error.msg.startswith("Unterminated string"):
             fact = f"is truncated: it ends at line {error.lineno}, in the middle of its JSON"
             raise refusal("IMPORT-02", where, fact, "fetch it again: the end is missing") from error
-        raise refusal("IMPORT-02", where, f"is not JSON: {error.msg.lower()} at line {error.lineno}") from error
+        fault = error.msg.lower().removesuffix(" at")
+        raise refusal("IMPORT-02", where, f"is not JSON: {fault} at line {error.lineno}") from error
     except RecursionError as error:
         raise refusal("IMPORT-03", where, f"is nested deeper than {DEPTH_MAX}") from error
     except ValueError as error:

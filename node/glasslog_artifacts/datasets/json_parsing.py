@@ -100,7 +100,7 @@ def _explain(error: json.JSONDecodeError | RecursionError, *, where: bool) -> Js
     if isinstance(error, RecursionError):
         return JsonError("DATA-16", f"is nested deeper than {DEPTH_MAX}")
     place = f" at character {error.pos}" if where else ""
-    return JsonError("DATA-14", f"is not JSON: {error.msg.lower()}{place}", error.pos)
+    return JsonError("DATA-14", f"is not JSON: {error.msg.lower().removesuffix(' at')}{place}", error.pos)
 
 
 def _read_integer(text: str) -> int:

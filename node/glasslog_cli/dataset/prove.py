@@ -146,7 +146,10 @@ def _check_form(index: IndexLocation, query: Record, about: IndexMetadata, *, no
     if normal and about.normal_fields and (isinstance(query.meaning, dict) or len(about.normal_fields) == 1):
         return  # a row with those fields, or the value of the single field
     if (why := about.shapes.why_never(query, normal=normal)) is not None:
-        refuse("DATA-33", f"{index} cannot have this record: {why}")
+        step = "give it in the dataset's form with --as and --value (a CSV row is a JSON object of texts); or add"
+        if not normal:
+            step += " --normal to ignore types and spelling, or"
+        refuse("DATA-33", f"{index} cannot have this record: {why}", f"{step} --any-form to look it up unchanged")
 
 
 def _check_contents(index: IndexLocation, query: RecordQuery, opened: RecordsIndex, about: IndexMetadata) -> None:

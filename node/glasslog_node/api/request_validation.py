@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
@@ -71,14 +71,21 @@ def read_idempotency_key(request: Request) -> str | None:
     return key
 
 
-def refuse_token(body: bytes, secrets: Iterable[bytes]) -> None:
-    """Reject a body that contains the caller's token or the default one, which only the node can recognise (V15).
+def has_token(data: bytes, secrets: Iterable[bytes]) -> bool:
+    """Return whether data contains the caller's token or the default one, which only the node can recognise (V15)."""
+    return any(secret in data for secret in secrets)
+
+
+def refuse_token(items: Sequence[bytes], secrets: Collection[bytes]) -> None:
+    """Reject the first item that ``has_token``.
 
     Raises:
         HeldBackError: GATE-05.
     """
-    if any(secret in body for secret in secrets):
-        raise PresubmissionError(GateError([Fault("GATE-05", "", "it contains this node's bearer token")]))
+    for position, item in enumerate(items):
+        if has_token(item, secrets):
+            fault = Fault("GATE-05", "", "it contains this node's bearer token", position)
+            raise PresubmissionError(GateError([fault], len(items)))
 
 
 def read_as_is(request: Request) -> bool:

@@ -148,7 +148,7 @@ def scitt_write_routes(
             registration = await service.find(digest)
             if registration is None or registration.rejection is not None:
                 if not as_is:
-                    refuse_token(leaf, call.secrets)
+                    refuse_token([leaf], call.secrets)
                 batch = replace(read_cose_batch(leaf), as_is=as_is, waivers=waivers, is_charged=True)
                 authorize_batch(call, batch)
                 acknowledgement = await writes.submissions.submit(batch, key=submission_key(digest))

@@ -38,7 +38,9 @@ def parse_json(text: str | bytes, read_digest: ReadDigest) -> Value:
     except UnicodeDecodeError as error:
         raise DecodeError("STMT-02", f"not UTF-8 at byte {error.start}") from None
     except json.JSONDecodeError as error:
-        raise DecodeError("STMT-02", f"not JSON: {error.msg.lower()} at line {error.lineno}") from None
+        is_one_line = "\n" not in error.doc.strip()  # as in JSON Lines, whose own line numbers would be confused
+        place = f"character {error.pos}" if is_one_line else f"line {error.lineno}"
+        raise DecodeError("STMT-02", f"not JSON: {error.msg.lower().removesuffix(' at')} at {place}") from None
     except RecursionError:
         raise DecodeError("STMT-05", _TOO_DEEP) from None
     return _convert(raw, "", read_digest, 0)

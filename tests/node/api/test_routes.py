@@ -237,6 +237,10 @@ def test_gate_tells_programs_each_fault_and_lets_pass_what_is_meant_so(office: O
         own = to_json(make_run(3, note=f"curl {TOKEN}")).encode()
         refused = await api.post(own)
         assert (refused.json()["code"], TOKEN in refused.text) == ("GATE-05", False)
+        second = await api.post(b"[%b,%b]" % (to_json(make_run(4)).encode(), own))
+        assert (second.json()["code"], second.json()["statement"]) == ("GATE-05", 1)
+        malformed = await api.post(f'{{"{TOKEN}": 1, "{TOKEN}": 2}}'.encode())
+        assert (malformed.json()["code"], TOKEN in malformed.text) == ("GATE-05", False)
         headers = {"authorization": f"Bearer {TOKEN}", "content-type": "application/json"}
         for query, status in (("true", 202), ("false", 422), ("yes", 400)):
             path = f"/v1/submissions?as_is={query}"

@@ -79,7 +79,8 @@ class ColumnarFile:
             found = identify_error_page(self.name, self.head) or identify_format("", self.head)
             if found is not None and what not in found.what:
                 raise OperatingError("DATA-23", f"{name} is not {what} but {found.what}", found.step) from error
-            raise OperatingError("DATA-23", f"{name} cannot be read as {what}: {fact}") from error
+            step = "copy the file again if it may be incomplete; otherwise rewrite it with a current Parquet library"
+            raise OperatingError("DATA-23", f"{name} cannot be read as {what}: {fact}", step) from error
 
 
 @dataclass(frozen=True, slots=True)

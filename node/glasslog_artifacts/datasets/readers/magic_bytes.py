@@ -26,12 +26,13 @@ class DetectedFormat(NamedTuple):
 
 _SPREADSHEET = "save each sheet as CSV (UTF-8) and attest that"
 _LOAD = "load it with the program that wrote it, save its records as Parquet or JSONL, and attest that"
+_PACKED = "give it a name that ends in {}; if it was compressed twice, decompress it once"
 _ZIP = "if it is an archive, give it a name that ends in .zip"
 _KNOWN: tuple[tuple[int, bytes, DetectedFormat], ...] = (
-    (0, b"\x1f\x8b", DetectedFormat("compressed with gzip", "give it a name that ends in .gz")),
-    (0, b"\x28\xb5\x2f\xfd", DetectedFormat("compressed with zstd", "give it a name that ends in .zst")),
-    (4, b"1AY&SY", DetectedFormat("compressed with bzip2", "give it a name that ends in .bz2")),
-    (0, b"\xfd7zXZ\x00", DetectedFormat("compressed with xz", "give it a name that ends in .xz")),
+    (0, b"\x1f\x8b", DetectedFormat("compressed with gzip", _PACKED.format(".gz"))),
+    (0, b"\x28\xb5\x2f\xfd", DetectedFormat("compressed with zstd", _PACKED.format(".zst"))),
+    (4, b"1AY&SY", DetectedFormat("compressed with bzip2", _PACKED.format(".bz2"))),
+    (0, b"\xfd7zXZ\x00", DetectedFormat("compressed with xz", _PACKED.format(".xz"))),
     (0, b"\x04\x22\x4d\x18", DetectedFormat("compressed with LZ4", "unpack it with `lz4 -d` and attest the result")),
     (0, b"\xff\x06\x00\x00sNaPpY", DetectedFormat("compressed with Snappy", "unpack it and attest the result")),
     (0, b"\x1f\x9d", DetectedFormat("compressed with compress", "unpack it with `gzip -d` and attest the result")),
