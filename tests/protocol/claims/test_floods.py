@@ -1,6 +1,8 @@
 """Many attestations about one model cost an audit or an assessment in proportion to their number."""
 
-import cProfile
+import gc
+import sys
+from collections import Counter
 from dataclasses import replace
 from itertools import combinations
 
@@ -132,9 +134,20 @@ def flood(make, count):
 
 
 def count_calls(read, claims):
-    with cProfile.Profile() as profile:
+    """Count the calls of one reading, without those of earlier tests' threads and finalizers."""
+    events = Counter()
+
+    def count(frame, event, argument):
+        events[event] += 1
+
+    gc.disable()
+    sys.setprofile(count)  # cProfile would count all threads
+    try:
         read(claims, tell_story()[1].report)
-    return sum(entry.callcount for entry in profile.getstats())
+    finally:
+        sys.setprofile(None)
+        gc.enable()
+    return events["call"] + events["c_call"]
 
 
 READERS = {"audit": check_claims, "assess": lambda claims, report: assess(claims, report, root("tuned"))}
