@@ -92,7 +92,7 @@ TRIALS = (
     Trial([Row("jsonl-rows", f"{_SHORT}, CPU time", _PLAIN, "s", at_most=2.4)], _compare),
     Trial([Row("jsonl-texts", f"{_LONG}, CPU time", _PLAIN, "s", at_most=2.4)], _compare_texts),
     Trial(
-        [Row("jsonl-answerable", "10,000 such texts with --answerable, CPU time", _PLAIN, "s", at_most=35)],
+        [Row("jsonl-answerable", "10,000 such texts with answerable passages, CPU time", _PLAIN, "s", at_most=35)],
         partial(_compare_texts, count=_ANSWERABLE_TEXTS, options=("--answerable",)),
     ),
     Trial([Row("jsonl-two", f"{_SHORT} on two processors", "on one", "/s", at_least=1.7)], _measure_two),
