@@ -95,7 +95,8 @@ def _find_proxy(scheme: str, name: str, host: str) -> str | None:
         return None
     from urllib.request import getproxies, proxy_bypass  # lazy: slow to import, and most nodes are local
 
-    proxies = {kind: value.strip() for kind, value in getproxies().items()}
+    # Docker's --env-file and Windows' `set` keep the quotation marks around a value.
+    proxies = {kind: value.strip().strip("\"'") for kind, value in getproxies().items()}
     general = proxies.get("all", "")
     # all_proxy often names a SOCKS proxy for other programs, on a machine that also has a direct route.
     proxy = proxies.get(scheme) or (None if general.lower().startswith("socks") else general)
