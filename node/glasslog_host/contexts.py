@@ -20,7 +20,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, write_private
 from glasslog_host.files.user_folders import find_config_folder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
-from glasslog_host.text_files import TextError, parse_table, plain_lines, quote
+from glasslog_host.text_files import TextError, parse_table, plain_lines, quote, trim_variable
 
 type Given = str | os.PathLike[str] | None
 
@@ -196,7 +196,7 @@ def resolve_explicit(kind: str, given: Given) -> Setting | None:
     if given is not None:
         return Setting(os.fspath(given), OPTION)
     value = os.environ.get(VARIABLES[kind])
-    if value and (cleaned := value.strip()).startswith(URL_PREFIXES):  # a CI variable often ends in a newline
+    if value and (cleaned := trim_variable(value)).startswith(URL_PREFIXES):  # a CI variable often ends in a newline
         value = cleaned
     return Setting(value, ENVIRONMENT) if value else None
 

@@ -42,6 +42,11 @@ def quote(name: object) -> str:
     return text if len(text) <= 100 else text[:97] + "..."
 
 
+def trim_variable(value: str) -> str:
+    """Trim an environment variable. Docker's ``--env-file`` and Windows' ``set`` keep quotation marks in the value."""
+    return value.strip().strip("\"'")
+
+
 class TextError(ValueError):
     """A text file that cannot be parsed, with the cause and a next step."""
 

@@ -5,12 +5,12 @@ Every command does that here, because a misspelt name that stood for nobody woul
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
 from glasslog.claims.index.publisher_names import find_author, find_id
+from glasslog.predicates.publishers import is_author
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from glasslog.claims.index.attestation_index import Claims
     from glasslog.reconfiguration.epoch_history import EpochHistory
 
-_AUTHOR = re.compile(r"[a-z0-9._-]{1,255}(@[a-z0-9._-]{1,255})?", re.ASCII | re.IGNORECASE)
 _MEMBERS_SHOWN = 10
 
 
@@ -31,7 +30,7 @@ def read_trust(given: str | Iterable[str] | None) -> tuple[str, ...]:
     """
     names = [each.strip() for each in ([given] if isinstance(given, str) else given or ())]
     for name in names:
-        if not _AUTHOR.fullmatch(name):
+        if not (name.isascii() and is_author(name.lower())):
             refuse("ASSESS-04", f"the trusted examiner {quote(name)} is neither a name nor a publisher's ID")
     return tuple(sorted({name.lower() for name in names}))
 

@@ -129,6 +129,24 @@ def test_a_damaged_checkpoint_is_read_or_gets_no_verdict(paste, status, release,
     assert run_cli("verify", file, "--policy", shared_network.policy_path).returncode == status
 
 
+@pytest.mark.parametrize("form", ['"{}"', "`{}`", "{}."])
+def test_an_author_with_markup_gets_an_error_and_no_verdict(form, release, shared_network):
+    folder, lab = release
+    for option in ("--publisher", "--pinned-by"):
+        refused = run_cli("verify", folder, option, form.format(lab.name), "--policy", shared_network.policy_path)
+        assert (refused.returncode, "VERIFY-06" in refused.stdout + refused.stderr) == (2, True), refused
+    where = ("--log", f"http://{lab.config.http.bind}", "--policy", shared_network.policy_path)
+    refused = run_cli("monitor", "--me", form.format(lab.name), *where, "--state", folder.with_name("state"))
+    assert (refused.returncode, "MONITOR-04" in refused.stderr) == (2, True), refused
+
+
+def test_an_address_in_a_variable_may_keep_its_quotation_marks(release, shared_network):
+    folder, lab = release
+    verify = ("verify", folder, "--publisher", lab.name, "--policy", shared_network.policy_path)
+    verified = run_cli(*verify, env={"GLASSLOG_LOG": f'"http://{lab.config.http.bind}"'})
+    assert verified.returncode == 0, verified
+
+
 def test_a_name_in_quotation_marks_is_not_published(release):
     folder, lab = release
     refused = run_cli("publish", folder, "--name", "\u201cm@1\u201d", "--license", "MIT", "--node", lab.config_path)

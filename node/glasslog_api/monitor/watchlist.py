@@ -22,7 +22,7 @@ from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, is_on_hub
-from glasslog.predicates.publishers import Envelope
+from glasslog.predicates.publishers import Envelope, is_author
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import unwrap
 from glasslog_api.model_argument_resolution import identify_weights, resolve_digests
@@ -159,7 +159,7 @@ def read_watches(
             step = 'add a line such as depends_on = ["lab.example=name:translator"], or leave out --watchlist'
             refuse("MONITOR-04", f"the watchlist {file} is empty, so no model would be watched", step)
     for name in me:
-        if not re.fullmatch(_AUTHOR, name.lower()):
+        if not is_author(name.lower()):
             refuse("MONITOR-04", f"{quote(name)} is neither a member's name, nor a publisher's name or ID")
     return tuple(dict.fromkeys(map(str.lower, me))), tuple(watches)
 

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.text_files import trim_variable
 
 AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 _DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -95,8 +96,7 @@ def _find_proxy(scheme: str, name: str, host: str) -> str | None:
         return None
     from urllib.request import getproxies, proxy_bypass  # lazy: slow to import, and most nodes are local
 
-    # Docker's --env-file and Windows' `set` keep the quotation marks around a value.
-    proxies = {kind: value.strip().strip("\"'") for kind, value in getproxies().items()}
+    proxies = {kind: trim_variable(value) for kind, value in getproxies().items()}
     general = proxies.get("all", "")
     # all_proxy often names a SOCKS proxy for other programs, on a machine that also has a direct route.
     proxy = proxies.get(scheme) or (None if general.lower().startswith("socks") else general)

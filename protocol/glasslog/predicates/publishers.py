@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Annotated, Literal
 
 from glasslog.encoding.codec import is_name
@@ -19,6 +20,11 @@ def is_publisher_name(text: str) -> bool:
     """Return whether a text is ``label@sponsor``, with both parts in the alphabet of member names."""
     label, _, sponsor = text.partition("@")
     return is_name(label) and is_name(sponsor)
+
+
+def is_author(text: str) -> bool:
+    """Return whether a text can name an author: a member's name, or a publisher's name or ID."""
+    return is_name(text) or is_publisher_name(text) or re.fullmatch("[0-9a-f]{64}", text) is not None
 
 
 PublisherName = Annotated[

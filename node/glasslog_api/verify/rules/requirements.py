@@ -11,6 +11,7 @@ from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
+from glasslog.predicates.publishers import is_author
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.result import Reason
@@ -94,6 +95,10 @@ class Requirements:
             refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
         if "" in pinners or (pinned_by is not None and not pinners):
             refuse("VERIFY-06", "--pinned-by is empty", "give a member's name, or a publisher's name or ID")
+        for author in (*publishers, *pinners):
+            if not is_author(author):  # a refusal would blame the model for the caller's mistake
+                step = "give only the name or the ID, without quotation marks or punctuation"
+                refuse("VERIFY-06", f"{quote(author)} is neither a member's name nor a publisher's name or ID", step)
         required = frozenset(word.strip() for words in list_values(require) for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
             refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")
