@@ -27,8 +27,6 @@ from glasslog_cli.output import (
 
 def main() -> None:
     """Run the command that the arguments name, and exit with its status."""
-    # httpx imports its own command line, and with it rich, click and pygments, unless that import is blocked.
-    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None blocks an import
     atexit.register(gc.freeze)  # skip the final garbage collection: the system reclaims the memory anyway
     if sys.stdout is None:  # it is closed: every write must fail, so that no result counts as delivered
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_RDONLY), "w", encoding="utf-8")

@@ -1,7 +1,7 @@
 """Resolve the words of a command line to a command, and import only that command.
 
 ``glasslog verify`` must start quickly, and with only the base package installed. This module therefore never imports
-trio, libp2p, httpx, pydantic or structlog; a test checks that.
+trio, libp2p, httpx2, pydantic or structlog; a test checks that.
 """
 
 from __future__ import annotations

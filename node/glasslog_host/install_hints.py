@@ -17,8 +17,8 @@ from glasslog_host.version import NAME
 
 # Top-level modules of third-party packages, by the extra that provides them.
 _EXTRA_OF = {
-    **dict.fromkeys(("fsspec", "gguf", "httpx", "huggingface_hub", "numpy", "pathspec"), "lab"),
-    **dict.fromkeys(("tenacity", "threadpoolctl", "warcio", "yaml"), "lab"),
+    **dict.fromkeys(("fsspec", "gguf", "huggingface_hub", "numpy", "pathspec"), "lab"),
+    **dict.fromkeys(("threadpoolctl", "warcio", "yaml"), "lab"),
     "pyarrow": "parquet",
     "s3fs": "s3",
     "pkcs11": "pkcs11",

@@ -50,7 +50,7 @@ from glasslog_lab.submission.spool_order import send_in_order
 from glasslog_lab.submission.spool_refusals import list_refusals, set_aside
 
 if TYPE_CHECKING:
-    import httpx
+    import httpx2
 
 __all__ = [
     "PATIENCE_SECONDS",
@@ -89,7 +89,7 @@ class Client:
         token_file: Path | None = None,
         spool: Path | None = None,
         patience: float = PATIENCE_SECONDS,
-        transport: httpx.BaseTransport | None = None,
+        transport: httpx2.BaseTransport | None = None,
         sleep: Callable[[float], None] | None = None,
         publisher: Path | None = None,
     ) -> None:

@@ -15,11 +15,11 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
-import httpx
+import httpx2
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_node.config import NodeConfig
 from glasslog_trials.testnet import Testnet, TestnetNode
@@ -48,7 +48,7 @@ class Fleet:
         self.testnet = testnet
         self.installation = installation
         self.processes: dict[str, trio.Process] = {}
-        self._clients: dict[str, httpx.AsyncClient] = {}
+        self._clients: dict[str, httpx2.AsyncClient] = {}
         self._absent = set[str]()  # the nodes in an outage, for which nobody waits
 
     async def start(
@@ -81,10 +81,10 @@ class Fleet:
         await self._wait_for_answer(open_client(node.config.model_copy(update={"http": http})), "/v1/relay")
 
     @staticmethod
-    async def _wait_for_answer(client: httpx.AsyncClient, path: str) -> None:
+    async def _wait_for_answer(client: httpx2.AsyncClient, path: str) -> None:
         async with client:
             while True:
-                with suppress(httpx.HTTPError):
+                with suppress(httpx2.HTTPError):
                     if (await client.get(path)).is_success:
                         return
                 await trio.sleep(0.2)
@@ -146,7 +146,7 @@ class Fleet:
         try:
             response = await client.get("/v1/status")
             value: dict[str, Any] = response.json()
-        except httpx.HTTPError, ValueError:
+        except httpx2.HTTPError, ValueError:
             return None
         return value if response.status_code == 200 else None
 
@@ -220,11 +220,11 @@ async def open_fleet(
         await fleet.stop()
 
 
-def open_client(config: NodeConfig, *, timeout: float = ASK_SECONDS) -> httpx.AsyncClient:
+def open_client(config: NodeConfig, *, timeout: float = ASK_SECONDS) -> httpx2.AsyncClient:
     """Return an HTTP client for a local node, ignoring any proxy settings."""
     bind = config.http.bind
     if bind.startswith(UNIX_PREFIX):
-        transport = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS)
-        return httpx.AsyncClient(base_url="http://node", transport=transport, timeout=timeout)
-    limits = httpx.Limits(max_connections=None, max_keepalive_connections=None)  # each long poll needs its own
-    return httpx.AsyncClient(base_url=f"http://{bind}", timeout=timeout, limits=limits, verify=NO_TLS, trust_env=False)
+        transport = httpx2.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS)
+        return httpx2.AsyncClient(base_url="http://node", transport=transport, timeout=timeout)
+    limits = httpx2.Limits(max_connections=None, max_keepalive_connections=None)  # each long poll needs its own
+    return httpx2.AsyncClient(base_url=f"http://{bind}", timeout=timeout, limits=limits, verify=NO_TLS, trust_env=False)

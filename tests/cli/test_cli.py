@@ -43,7 +43,8 @@ def testnet(tmp_path_factory: pytest.TempPathFactory) -> testnets.Testnet:
 def test_help_lists_every_command_without_importing_any() -> None:
     code = (
         "import sys; from glasslog_cli.__main__ import run; run(['--help'])\n"
-        "heavy = {'trio', 'pydantic', 'libp2p', 'httpx', 'structlog', 'starlette', 'prometheus_client', 'rich.table'}\n"
+        "heavy = {'trio', 'pydantic', 'libp2p', 'httpx2', 'structlog', 'starlette', 'prometheus_client',"
+        " 'rich.table'}\n"
         "sys.exit(repr(sorted(heavy & set(sys.modules))) if heavy & set(sys.modules) else 0)"
     )
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=PATIENCE, check=False)
@@ -73,7 +74,7 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
 def test_offline_command_needs_the_base_package_only(arguments: list[str]) -> None:
     code = (
         "import sys\n"
-        "for name in ('trio', 'libp2p', 'httpx', 'structlog', 'starlette', 'hypercorn',"
+        "for name in ('trio', 'libp2p', 'httpx2', 'structlog', 'starlette', 'hypercorn',"
         " 'prometheus_client', 'psutil'): sys.modules[name] = None\n"
         f"from glasslog_cli.__main__ import run; sys.exit(run({arguments!r}))"
     )
@@ -426,7 +427,7 @@ def test_nodes_end_when_whoever_started_them_is_killed(tmp_path: Path) -> None:
 
 @pytest.mark.extended
 def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp_path: Path) -> None:
-    import httpx
+    import httpx2
 
     node = testnet.validators[2]
     socket = tmp_path / "public"
@@ -439,8 +440,8 @@ def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp
         process = subprocess.Popen([*COMMAND, "node", "serve-public", "--node", str(config)], stderr=subprocess.DEVNULL)
         try:
             wait_until(socket.exists)
-            transport = httpx.HTTPTransport(uds=str(socket), retries=10)  # the file exists before the server listens
-            with httpx.Client(transport=transport, base_url="http://node", timeout=PATIENCE) as client:
+            transport = httpx2.HTTPTransport(uds=str(socket), retries=10)  # the file exists before the server listens
+            with httpx2.Client(transport=transport, base_url="http://node", timeout=PATIENCE) as client:
                 assert client.get("/checkpoint").content == b"a note\n"
                 assert client.get("/v1/entries/4").status_code == 200
                 assert client.get("/v1/entries/5").status_code == 404

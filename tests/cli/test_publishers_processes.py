@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from hashlib import sha256
 
-import httpx
+import httpx2
 import psutil
 import pytest
 
@@ -36,7 +36,7 @@ def own_network(tmp_path_factory):
         yield made
 
 
-class Interfering(httpx.HTTPTransport):
+class Interfering(httpx2.HTTPTransport):
     """A path to the relay on which ``answer(request, forward)`` handles each POST."""
 
     def __init__(self, answer):
@@ -49,7 +49,7 @@ class Interfering(httpx.HTTPTransport):
 
 
 def withhold(_request, _forward):
-    return httpx.Response(202, json={"submission": "0" * 64, "count": 1, "repeated": False})
+    return httpx2.Response(202, json={"submission": "0" * 64, "count": 1, "repeated": False})
 
 
 def statement(number, **options):
@@ -124,10 +124,10 @@ def test_a_lost_answer_and_a_rejection_leave_no_duplicate_and_no_gap(network, tm
 
     def lose_answer(request, forward):
         forward(request).read()
-        raise httpx.ReadError("lost")
+        raise httpx2.ReadError("lost")
 
     def lose_request(_request, _forward):
-        raise httpx.ConnectError("lost")
+        raise httpx2.ConnectError("lost")
 
     def drop_waivers(request, forward):
         request.url = request.url.copy_with(query=None)
@@ -196,7 +196,7 @@ def test_a_revocation_through_another_member_takes_effect_at_its_index(network, 
 
     late = encode_statement(sign_envelope(folder.genesis_hash, folder.name, folder.id, stolen, 1, statement(2)))
     cbor = {"content-type": "application/cbor"}
-    answer = httpx.post(f"{sponsor[0]}/v1/relay", content=late, headers=cbor, timeout=PATIENCE)
+    answer = httpx2.post(f"{sponsor[0]}/v1/relay", content=late, headers=cbor, timeout=PATIENCE)
     assert answer.json()["code"] == "ENVELOPE-07"
     with Client(str(sponsor[1].config_path)) as dishonest:  # the sponsor logs it all the same
         after = dishonest.submit_encoded([late], wait=True, as_is=True)[0].index(0)

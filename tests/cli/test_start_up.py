@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -15,6 +14,7 @@ from unittest.mock import Mock
 import pytest
 
 from glasslog_cli.__main__ import run
+from glasslog_host.http import http_client
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.submission.node_address import NodeAddress
 from glasslog_trials.bench.synthetic_log import make_replica
@@ -23,7 +23,7 @@ from support.web_server import run_server
 from support.weights_files import make_given, make_safetensors
 
 NEVER = (
-    "pydantic httpx httpcore rich click trio libp2p structlog numpy pyarrow distributed torch glasslog_node.config "
+    "pydantic httpx2 httpcore2 rich click trio libp2p structlog numpy pyarrow distributed torch glasslog_node.config "
     "glasslog_trials "
 )
 LOGS = "lmdb glasslog.audit glasslog.claims glasslog.consensus glasslog.predicates.examiner_results "
@@ -94,6 +94,8 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
     forbidden = set((NEVER + unused).split())
     if words.startswith("attest dataset"):
         forbidden.remove("numpy")  # it sorts the keys and hashes their tree
+    if "{address}" in words:
+        forbidden -= {"httpx2", "httpcore2", "trio"}  # httpcore2 imports trio wherever it is installed
     assert [name for name in forbidden if name.startswith("glasslog") and not find_spec(name)] == [], "a module moved"
     assert {*loaded} & forbidden == set()
     assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"
@@ -101,7 +103,8 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
 
 @pytest.mark.parametrize(("node", "reads"), [("http://127.0.0.1:1", 0), ("unix:/none", 0), ("https://127.0.0.1:1", 1)])
 def test_client_reads_certificates_for_tls_alone(node: str, reads: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ssl, "create_default_context", making := Mock(wraps=ssl.create_default_context))
+    making = Mock(wraps=http_client.load_authorities)
+    monkeypatch.setattr(http_client, "load_authorities", making)
     with Client(NodeAddress(node, None), patience=0) as client, pytest.raises(ClientError):
         client.fetch("/checkpoint")
     assert making.call_count == reads

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from hashlib import sha256
 from pathlib import Path
 
-import httpx
+import httpx2
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 import trio
@@ -85,8 +85,8 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
             assert child.nice() > psutil.Process().nice()
             nursery.cancel_scope.cancel()
         assert not child.is_running()
-        transport = httpx.ASGITransport(public_app(PublishedLog(store), site_routes(site)))
-        async with httpx.AsyncClient(transport=transport, base_url="http://node", timeout=PATIENCE) as client:
+        transport = httpx2.ASGITransport(public_app(PublishedLog(store), site_routes(site)))
+        async with httpx2.AsyncClient(transport=transport, base_url="http://node", timeout=PATIENCE) as client:
             for path, data in {**files, "": files["index.html"]}.items():
                 answer = await client.get(f"/{path}")
                 assert (answer.content, answer.headers[CORS]) == (data, "*"), path

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from glasslog_host.http import http_client
+from glasslog_host.http import http_client, retries
 from glasslog_host.http.http_client import TRIES, ask
 from glasslog_host.http.http_messages import NoResponseError
 from glasslog_host.http.http_routes import is_local_host
@@ -21,7 +21,7 @@ WHOLE = Reply(body=b"a whole file")
 
 @pytest.fixture(autouse=True)
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(retries, "PAUSE_SECONDS", 0.002)
     for name in ("http_proxy", "https_proxy", "all_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
@@ -69,8 +69,8 @@ def test_server_that_asks_for_an_hour_is_left_alone() -> None:
 
 def test_time_bounds_all_tries_together(monkeypatch: pytest.MonkeyPatch) -> None:
     pauses = list[float]()
-    monkeypatch.setattr(http_client, "time", SimpleNamespace(monotonic=time.monotonic, sleep=pauses.append))
-    monkeypatch.setattr(http_client, "WAIT_SECONDS_MAX", FOREVER)  # so that only the deadline rules out a retry
+    monkeypatch.setattr(retries, "time", SimpleNamespace(monotonic=time.monotonic, sleep=pauses.append))
+    monkeypatch.setattr(http_client, "RETRY_AFTER_SECONDS_MAX", FOREVER)  # only the deadline rules out a retry
     with serve(lambda *_: Reply(503, headers={"retry-after": f"{2 * PATIENCE:.0f}"})) as (url, asked):
         assert ask(url, size_max=99, ends=time.monotonic() + PATIENCE).status == 503
     assert (len(asked), sum(pauses)) == (1, 0)

@@ -101,7 +101,7 @@ def test_a_tls_connection_is_kept_and_replaced_when_the_server_closes_it(network
             assert (response.body.decode(), response.proxy) == (f"/{name}", network.proxy if is_tunneled else None)
         (kept,) = network.connections
         socket.socket.shutdown(kept, socket.SHUT_RDWR)
-        assert pool.ask("d", size_max=9, headers={}, tries=1).body == b"/d"
+        assert pool.ask("d", size_max=9, headers={}).body == b"/d"
     assert network.tunnels == [("log.example:443", LOGIN)] * 2 * is_tunneled
     assert {(seen["alpn"], seen.get("proxy-authorization")) for seen in network.requests} == {("http/1.1", None)}
 
@@ -126,7 +126,7 @@ def test_a_proxy_that_wants_a_login_is_named(network: Network, user, login, monk
 
 def test_no_proxy_exempts_a_host(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     resolve = socket.getaddrinfo
-    monkeypatch.setattr(socket, "getaddrinfo", lambda _host, *rest: resolve("127.0.0.1", *rest))
+    monkeypatch.setattr(socket, "getaddrinfo", lambda _host, *rest, **named: resolve("127.0.0.1", *rest, **named))
     monkeypatch.setenv("no_proxy", "other.example, log.example")
     assert ask(network.server.replace("localhost", "log.example"), size_max=9).proxy is None
     assert (len(network.requests), network.tunnels) == (1, [])

@@ -1,21 +1,24 @@
 """Every client of a node treats proxies, redirects and Retry-After alike (specs/reference/command-line.md)."""
 
 import json
+import logging
 import socket
 from contextlib import closing
 
+import httpx2
 import pytest
 
 import glasslog
 from glasslog_cli.node.client import NodeClient
 from glasslog_host.errors import OperatingError
-from glasslog_host.http.http_client import ask
-from glasslog_host.http.http_routes import find_route
+from glasslog_host.http.http_client import ConnectionPool, ask
+from glasslog_host.http.http_messages import NoResponseError
 from glasslog_lab.submission.node_address import NodeAddress
 from glasslog_lab.submission.node_connection import NodeConnection
 from support.web_server import PAGE, Reply, serve
 
 ANSWER = Reply(body=b'{"name": "a"}')
+TLS_HANDSHAKE = b"\x16\x03"
 
 
 def ask_as_command(address, token=None):
@@ -40,10 +43,10 @@ def _only_loopback(monkeypatch):
         monkeypatch.delenv(name.upper(), raising=False)
     resolve = socket.getaddrinfo
 
-    def resolve_loopback(host, *rest):
+    def resolve_loopback(host, *rest, **options):
         if host != "127.0.0.1":
             raise socket.gaierror("unknown name")
-        return resolve(host, *rest)
+        return resolve(host, *rest, **options)
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve_loopback)
 
@@ -113,56 +116,59 @@ def test_the_library_waits_as_long_as_a_reverse_proxy_asks():
 
 
 @pytest.mark.parametrize(
-    ("variables", "proxy"),
-    [
-        ({"HTTPS_PROXY": "proxy.example:3128"}, "proxy.example:3128"),
-        ({"all_proxy": "http://proxy.example:3128/"}, "proxy.example:3128"),
-        ({"all_proxy": "socks5://proxy.example:1080"}, None),
-        ({"https_proxy": "proxy.example:3128", "no_proxy": ".svc, 192.0.2.0/24"}, None),
-        ({"https_proxy": "proxy.example:3128", "no_proxy": "198.51.100.0/24"}, "proxy.example:3128"),
-    ],
+    ("listed", "is_direct"),
+    [("a.test,.example", True), ("*", True), ("node.example:8443", True), ("node.example:80", False), ("e", False)],
 )
-def test_proxy_variables_are_read_as_other_programs_read_them(variables, proxy, monkeypatch):
-    for name, value in variables.items():
-        monkeypatch.setenv(name, value)
-    assert find_route("https", "192.0.2.7:8443", is_secret=True).proxy == proxy
-
-
-def test_a_login_for_an_https_proxy_is_not_sent_in_clear_text(client, monkeypatch):
-    with socket.create_server(("127.0.0.1", 0)) as proxy:
-        monkeypatch.setenv("https_proxy", f"https://me:hunter2@127.0.0.1:{proxy.getsockname()[1]}")
-        with pytest.raises(OperatingError, match=r"only in clear text\. Next: set that variable"):
-            client("https://node.example")
-        proxy.setblocking(False)
-        with pytest.raises(BlockingIOError):
-            proxy.accept()
-
-
-@pytest.mark.parametrize("listed", ["*.example", "a, *", "a node.example", "a;.example", '"node.example"'])
-def test_no_proxy_is_read_as_other_programs_read_it(listed, monkeypatch):
-    monkeypatch.setenv("https_proxy", '"http://token@proxy.test:3128"')
-    assert find_route("https", "node.example", is_secret=False).proxy_login is not None
-    monkeypatch.setenv("no_proxy", listed)
-    assert find_route("https", "node.example", is_secret=False).proxy is None
-    assert (find_route("https", "badexample", is_secret=False).proxy is None) == (listed == "a, *")
+def test_an_error_names_the_proxy_only_if_it_was_used(listed, is_direct, monkeypatch):
+    with serve(lambda *_: Reply(403)) as (proxy, asked):
+        monkeypatch.setenv("all_proxy", proxy)
+        monkeypatch.setenv("no_proxy", listed)
+        with pytest.raises(OperatingError) as raised:
+            ask_as_command("http://node.example:8443")
+    assert (not asked, "went through the proxy" not in str(raised.value)) == (is_direct, is_direct)
 
 
 @pytest.mark.parametrize(
-    ("host", "is_direct"),
-    [
-        ("node.example:8443", True),
-        ("node.example", False),
-        ("a.other.example", True),
-        ("192.0.2.1:81", True),
-        ("[2001:db8::1]:82", True),
-        ("[2001:db8::1]:83", False),
-        ("[2001:db8::2]:83", True),
-    ],
+    "address", ["socks5://me:hunter2@127.0.0.1:1", '"http://me:hunter2@127.0.0.1:1"', "http://me:hunter2#@127.0.0.1:1"]
 )
-def test_no_proxy_may_name_ports_in_a_list_with_spaces(host, is_direct, monkeypatch):
-    monkeypatch.setenv("https_proxy", "http://proxy.test:3128")
-    monkeypatch.setenv("no_proxy", "node.example:8443 .other.example:443 192.0.2.1:81 [2001:db8::1]:82 2001:db8::2")
-    assert (find_route("https", host, is_secret=False).proxy is None) == is_direct
+def test_a_proxy_variable_that_cannot_be_used_is_named_without_its_password(client, address, monkeypatch):
+    monkeypatch.setenv("ALL_PROXY", address)
+    with pytest.raises(OperatingError, match=r"ALL_PROXY (names a SOCKS|is not the address)") as raised:
+        client("https://node.example")
+    assert "hunter2" not in str(raised.value)
+    with serve(lambda *_: ANSWER) as (node, _):
+        assert client(node) == {"name": "a"}, "this machine needs no proxy"
+
+
+def test_a_login_for_an_https_proxy_is_not_sent_in_clear_text(monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        monkeypatch.setenv("https_proxy", f"https://me:hunter2@127.0.0.1:{proxy.getsockname()[1]}")
+        with closing(ConnectionPool("https://node.example")) as pool, pytest.raises(NoResponseError):
+            pool.send(None, size_max=9, silence=0.2)
+        with proxy.accept()[0] as connection:
+            received = connection.recv(1 << 16)
+    assert received.startswith(TLS_HANDSHAKE)
+    assert b"CONNECT" not in received
+
+
+def test_a_secret_address_reaches_no_log_of_the_program(caplog):
+    caplog.set_level(logging.DEBUG)
+    with serve(lambda *_: ANSWER) as (url, _), closing(ConnectionPool(f"{url}/hunter2", is_secret=True)) as pool:
+        assert pool.send(None, size_max=99, body=b"alert").is_success
+        assert "hunter2" not in caplog.text
+        httpx2.get(f"{url}/own", trust_env=False)
+    assert "/own" in caplog.text
+
+
+def test_a_token_that_cannot_be_sent_is_not_quoted(client):
+    with serve(lambda *_: ANSWER) as (url, _), pytest.raises(OperatingError, match="does not allow") as raised:
+        client(url, "hunter2\nmore")
+    assert "hunter2" not in str(raised.value)
+
+
+def test_a_transport_of_another_library_is_refused_with_the_next_step():
+    with pytest.raises(OperatingError, match="give a transport of httpx2"):
+        NodeConnection(NodeAddress("http://node.example"), 0, object(), None)
 
 
 def test_publish_keeps_the_advice_about_a_proxy(monkeypatch, tmp_path):
@@ -171,10 +177,3 @@ def test_publish_keeps_the_advice_about_a_proxy(monkeypatch, tmp_path):
     monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
     with pytest.raises(OperatingError, match="Next: ask the proxy's administrator"):
         glasslog.publish(tmp_path, name="m@1", license="MIT", node="https://node.example")
-
-
-@pytest.mark.parametrize(("host", "listed"), [("node.example.", ".example"), ("node.example", "node.example.")])
-def test_no_proxy_ignores_the_final_dot_of_a_name(host, listed, monkeypatch):
-    monkeypatch.setenv("https_proxy", "proxy.test:3128")
-    monkeypatch.setenv("no_proxy", listed)
-    assert find_route("https", host, is_secret=False).proxy is None

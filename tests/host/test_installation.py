@@ -54,7 +54,7 @@ def test_image_supplies_its_own_advice(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(
-    ("module", "package"), [("yaml", "pyyaml"), ("httpx", "httpx"), ("trio", "trio"), ("torch.optim", "torch")]
+    ("module", "package"), [("yaml", "pyyaml"), ("gguf", "gguf"), ("trio", "trio"), ("torch.optim", "torch")]
 )
 def test_failed_import_gets_the_package_that_provides_it(module: str, package: str) -> None:
     advice = advise_import(ModuleNotFoundError(name=module))

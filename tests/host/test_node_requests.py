@@ -44,7 +44,7 @@ def test_address_may_have_a_path_and_a_login() -> None:
             address.replace("//", "//me:p%40ss@") + "/below/", "/v1/é x?a=%41", body=None, headers={}, timeout=60
         )
         assert asked.result().startswith(b"GET /below/v1/%C3%A9%20x?a=%41 HTTP/1.1\r\n")
-        assert b"authorization: Basic bWU6cEBzcw==\r\n" in asked.result()
+        assert b"Authorization: Basic bWU6cEBzcw==\r\n" in asked.result()
     assert (answer.status, answer.headers["retry-after"], answer.body) == (413, "3", b"{}")
 
 

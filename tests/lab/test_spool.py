@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import httpx
+import httpx2
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -53,40 +53,40 @@ class FakeNode:
         self.requests = 0
 
     def client(self, spool: Path | None, **how: Any) -> Client:
-        transport = httpx.MockTransport(self)
+        transport = httpx2.MockTransport(self)
         return Client("http://node", spool=spool, transport=transport, sleep=lambda _: None, **how)
 
-    def __call__(self, request: httpx.Request) -> httpx.Response:
+    def __call__(self, request: httpx2.Request) -> httpx2.Response:
         self.requests += 1
         fault = self.faults.pop(0) if self.faults else "none"
         if fault == "down":
-            raise httpx.ConnectError("refused")
+            raise httpx2.ConnectError("refused")
         if fault == "busy":
             problem = {"code": "SUBMIT-02", "fact": "the spool is full", "next": "wait"}
-            return httpx.Response(429, json=problem, headers={"retry-after": "1"})
+            return httpx2.Response(429, json=problem, headers={"retry-after": "1"})
         answer = self._take(request) if request.method == "POST" else self._follow(request)
         if fault == "lost":
-            raise httpx.ReadError("the connection went away")
+            raise httpx2.ReadError("the connection went away")
         return answer
 
-    def _take(self, request: httpx.Request) -> httpx.Response:
+    def _take(self, request: httpx2.Request) -> httpx2.Response:
         key, body = request.headers["idempotency-key"], request.content
         if self.taken.setdefault(key, body) != body:
-            return httpx.Response(409, json={"code": "SUBMIT-09", "fact": "used", "next": "x"})
+            return httpx2.Response(409, json={"code": "SUBMIT-09", "fact": "used", "next": "x"})
         repeated = body in self.ledger
         if not repeated:
             self.ledger.append(body)
         count = body.count(b"predicateType")
-        return httpx.Response(202, json={"submission": key, "count": count, "repeated": repeated})
+        return httpx2.Response(202, json={"submission": key, "count": count, "repeated": repeated})
 
-    def _follow(self, request: httpx.Request) -> httpx.Response:
+    def _follow(self, request: httpx2.Request) -> httpx2.Response:
         key = request.url.path.rpartition("/")[2]
         if key not in self.taken:
-            return httpx.Response(404, json={"code": "HTTP-10", "fact": "no such", "next": "x"})
+            return httpx2.Response(404, json={"code": "HTTP-10", "fact": "no such", "next": "x"})
         at = self.ledger.index(self.taken[key])
         count = self.taken[key].count(b"predicateType")
         runs = [{"number": at, "index": 10 * at, "count": count}]
-        return httpx.Response(200, json={"submission": key, "state": "published", "runs": runs, "checkpoint": 99})
+        return httpx2.Response(200, json={"submission": key, "state": "published", "runs": runs, "checkpoint": 99})
 
 
 @contextmanager
@@ -165,7 +165,7 @@ def test_the_property_sees_a_client_that_makes_up_new_keys() -> None:
     body = encode_statement(make(1))
     for key in ("a", "b"):
         node(
-            httpx.Request(
+            httpx2.Request(
                 "POST", "http://node/v1/submissions", headers={"idempotency-key": key}, content=body + key.encode()
             )
         )
@@ -311,7 +311,7 @@ def test_what_is_meant_as_it_stands_says_so_to_whoever_sends_the_spool(tmp_path:
     sent = list[str]()
 
     class Node(FakeNode):
-        def __call__(self, request: httpx.Request) -> httpx.Response:
+        def __call__(self, request: httpx2.Request) -> httpx2.Response:
             sent.append(f"{request.method} {request.url.raw_path.decode()}")
             return super().__call__(request)
 
@@ -469,15 +469,15 @@ def test_a_full_queue_gets_a_withdrawal_and_its_target_before_any_waiting(tmp_pa
     node = FakeNode()
     taken_before_pauses: list[list[str]] = []
 
-    def answer(request: httpx.Request) -> httpx.Response:
+    def answer(request: httpx2.Request) -> httpx2.Response:
         if request.headers.get("idempotency-key") == files[0].key:
-            return httpx.Response(429, json={"code": "SUBMIT-02", "fact": "full", "next": "wait"})
+            return httpx2.Response(429, json={"code": "SUBMIT-02", "fact": "full", "next": "wait"})
         return node(request)
 
     def pause(_seconds: float) -> None:
         taken_before_pauses.append(list(node.taken))
 
-    client = Client("http://node", spool=tmp_path, transport=httpx.MockTransport(answer), sleep=pause)
+    client = Client("http://node", spool=tmp_path, transport=httpx2.MockTransport(answer), sleep=pause)
     with client, pytest.raises(ClientError, match="SUBMIT-02"):
         client.send_spool(as_is=True)
     assert taken_before_pauses[0] == list(node.taken) == [files[1].key, files[3].key]

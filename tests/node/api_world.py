@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import trio
 
 from glasslog.crypto.merkle import hash_leaf, root
 from glasslog.crypto.tiles import TilePath, join_entries, tile_width
 from glasslog_host.errors import RequestError
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_node.api.access import Access
 from glasslog_node.api.app import node_app, open_listener, public_app, serve
 from glasslog_node.api.audit_log import AuditLog
@@ -108,14 +108,14 @@ class StillNode:
 class Api:
     """What a test has at hand: a client, and what stands behind the server."""
 
-    client: httpx.AsyncClient
+    client: httpx2.AsyncClient
     office: Office
     log: ListLog
     node: StillNode
     metrics: Metrics
     address: Any
 
-    async def post(self, body: bytes, media: str = "application/json", **headers: str) -> httpx.Response:
+    async def post(self, body: bytes, media: str = "application/json", **headers: str) -> httpx2.Response:
         sent = {"authorization": f"Bearer {TOKEN}", "content-type": media}
         return await self.client.post("/v1/submissions", content=body, headers=sent | headers)
 
@@ -161,13 +161,13 @@ async def open_api(
     listener = open_listener(bind) if bind else bound()
     address = listener.getsockname()
     if isinstance(address, str):
-        transport, base = httpx.AsyncHTTPTransport(uds=address, verify=NO_TLS), "http://node"
+        transport, base = httpx2.AsyncHTTPTransport(uds=address, verify=NO_TLS), "http://node"
     else:
-        transport, base = httpx.AsyncHTTPTransport(verify=NO_TLS), f"http://127.0.0.1:{address[1]}"
+        transport, base = httpx2.AsyncHTTPTransport(verify=NO_TLS), f"http://127.0.0.1:{address[1]}"
     async with trio.open_nursery() as nursery:
         nursery.start_soon(office.run_author)
         await nursery.start(lambda task_status: serve(app, listener, task_status=task_status))
-        async with httpx.AsyncClient(base_url=base, transport=transport, timeout=PATIENCE) as client:
+        async with httpx2.AsyncClient(base_url=base, transport=transport, timeout=PATIENCE) as client:
             yield Api(client, office, log, node, metrics, address)
         nursery.cancel_scope.cancel()
 

@@ -4,7 +4,7 @@ import time
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, replace
 
-import httpx
+import httpx2
 import trio
 
 from glasslog.encoding.statement import encode_statement
@@ -62,9 +62,9 @@ class Desk:
     office: Office
     index: SearchIndex
     checks: RelayChecks
-    public: httpx.AsyncClient
-    node: httpx.AsyncClient
-    admin: httpx.AsyncClient
+    public: httpx2.AsyncClient
+    node: httpx2.AsyncClient
+    admin: httpx2.AsyncClient
     forwarded: list
 
     def publisher(self, label, sponsor=AUTHOR, **options):
@@ -119,7 +119,7 @@ class Desk:
 
 
 def connect(app, **options):
-    return httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://sponsor", **options)
+    return httpx2.AsyncClient(transport=httpx2.ASGITransport(app), base_url="http://sponsor", **options)
 
 
 def make_access(config):

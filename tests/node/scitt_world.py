@@ -7,14 +7,14 @@ from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from typing import Any
 
-import httpx
+import httpx2
 import trio
 from starlette.types import ASGIApp
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Tagged, Value
 from glasslog.scitt.receipt_keys import Es256Signer, ReceiptSigner
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_node.api.app import node_app, public_app, serve
 from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits
@@ -43,14 +43,14 @@ def signed_statement(payload: bytes = b"p", *, unprotected: Value = None) -> byt
 class Scitt:
     """What a test has at hand: a client of the node, one of its public face, and what stands behind."""
 
-    client: httpx.AsyncClient
-    public: httpx.AsyncClient
+    client: httpx2.AsyncClient
+    public: httpx2.AsyncClient
     office: Office
     index: SearchIndex
     metrics: Metrics
     relay: RelayedService
 
-    async def post(self, body: bytes, **headers: str) -> httpx.Response:
+    async def post(self, body: bytes, **headers: str) -> httpx2.Response:
         sent = {"authorization": f"Bearer {TOKEN}", "content-type": COSE} | headers
         return await self.client.post("/entries", content=body, headers=sent)
 
@@ -95,8 +95,8 @@ async def open_scitt(
                 # The public's process as it is, but for being a process.
                 public_address = await start(nursery, public_app(reader, scitt_read_routes(store, relay, draft)))
                 async with (
-                    httpx.AsyncClient(base_url=f"http://{address}", timeout=PATIENCE, verify=NO_TLS) as client,
-                    httpx.AsyncClient(base_url=f"http://{public_address}", timeout=PATIENCE, verify=NO_TLS) as public,
+                    httpx2.AsyncClient(base_url=f"http://{address}", timeout=PATIENCE, verify=NO_TLS) as client,
+                    httpx2.AsyncClient(base_url=f"http://{public_address}", timeout=PATIENCE, verify=NO_TLS) as public,
                 ):
                     yield Scitt(client, public, office, index, metrics, relay)
             nursery.cancel_scope.cancel()
@@ -121,7 +121,7 @@ def with_scitt(office: Office, work: Callable[[Scitt], Coroutine[Any, Any, None]
     trio.run(main)
 
 
-def problem_of(response: httpx.Response) -> tuple[int, str]:
+def problem_of(response: httpx2.Response) -> tuple[int, str]:
     """Return the status and the code of a concise problem (RFC 9290)."""
     assert response.headers["content-type"] == "application/concise-problem-details+cbor"
     value = codec.decode(response.content, size_max=4_096)

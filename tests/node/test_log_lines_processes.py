@@ -8,14 +8,14 @@ from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 import trio
 
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
 from glasslog.trust.policy import Policy
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.keys.key_files import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import StatementMaker
@@ -35,7 +35,7 @@ UNDER_WAY = 8  # requests: on a busy machine, more would only pile up in the cli
 class Lab:
     """Submits statements to a lab's node."""
 
-    def __init__(self, node: testnets.TestnetNode, client: httpx.AsyncClient) -> None:
+    def __init__(self, node: testnets.TestnetNode, client: httpx2.AsyncClient) -> None:
         self._client = client
         self._maker = StatementMaker(400, node.name)
         token = read_token(node.config.token_path)
@@ -54,7 +54,7 @@ class Lab:
 class Watch:
     """Every note that one validator's address shows, by size."""
 
-    def __init__(self, node: testnets.TestnetNode, client: httpx.AsyncClient) -> None:
+    def __init__(self, node: testnets.TestnetNode, client: httpx2.AsyncClient) -> None:
         self.name = node.name
         self.notes: dict[int, set[bytes]] = {}
         self._client = client
@@ -70,7 +70,7 @@ async def collect(network: testnets.Testnet, rate: float | None) -> list[Watch]:
     """Submit at this rate, or else each statement when the one before is published, until all showed enough sizes."""
     async with AsyncExitStack() as clients, trio.open_nursery() as watching:
 
-        async def reach(node: testnets.TestnetNode) -> httpx.AsyncClient:
+        async def reach(node: testnets.TestnetNode) -> httpx2.AsyncClient:
             return await clients.enter_async_context(open_client(node.config, timeout=PATIENCE))
 
         lab = Lab(network.labs[0], await reach(network.labs[0]))
@@ -99,7 +99,7 @@ async def collect(network: testnets.Testnet, rate: float | None) -> list[Watch]:
 def shows_every_line(node: testnets.TestnetNode, keys: list[str]) -> bool:
     """Return whether a node's checkpoint has the signature of every log key. Those beyond a quorum arrive later."""
     url = f"http://{node.config.http.bind}/checkpoint"
-    note = httpx.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).content
+    note = httpx2.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).content
     return all(holds(key, note) for key in keys)
 
 

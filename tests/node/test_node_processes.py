@@ -11,7 +11,7 @@ import subprocess
 import time
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 import trio
 
@@ -93,7 +93,7 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
                     await trio.sleep(0.05)
                     try:
                         answer = await client.get("/ready")
-                    except httpx.TransportError:
+                    except httpx2.TransportError:
                         continue  # it is starting
                     if answer.status_code == status and fact in answer.text:
                         break

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-import gzip
 import threading
-import zlib
 from collections.abc import Iterator
 from contextlib import closing
-from http.client import HTTPResponse
 from pathlib import Path
 
 import pytest
 import trio
-from hypothesis import given
-from hypothesis import strategies as st
 from starlette.requests import Request
 
 from glasslog.crypto.tiles import TilePath, entries_path, split_entries, tile_path
-from glasslog_host.http.http_connection import gunzip, read_encoded
+from glasslog_host.http.http_limits import read_body
 from glasslog_node.api import public_routes
 from glasslog_node.api.public_routes import EntryBundleCache, prefers_gzip
 from glasslog_reader.sources.http_log import LogAddress
@@ -188,60 +183,14 @@ def test_what_is_remembered_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None
     assert 0 < sum(map(len, held)) == bundles._bytes <= 8192
 
 
-# --- reading what others compress ---------------------------------------------------------------------
-
-
-def cut(data: bytes, size: int) -> list[bytes]:
-    return [data[at : at + size] for at in range(0, len(data), size)]
-
-
-@given(st.binary(max_size=5000), st.integers(1, 700), st.integers(0, 6000))
-def test_gzip_in_any_parts_gives_what_went_in_up_to_the_bound(data: bytes, part: int, size_max: int) -> None:
-    assert gunzip(cut(gzip.compress(data), part), size_max) == data[: size_max + 1]
-
-
-@pytest.mark.extended
-def test_bomb_is_unpacked_no_further_than_its_bound() -> None:
-    bomb = gzip.compress(bytes(200 << 20), 9)
-    assert len(bomb) < 1 << 20
-    assert gunzip(cut(bomb, 65_536), 10_000) == bytes(10_001)
-
-
-def test_stream_that_holds_nothing_and_never_ends_is_refused() -> None:
-    packer = zlib.compressobj(wbits=16 + zlib.MAX_WBITS)
-    start = packer.compress(b"") + packer.flush(zlib.Z_FULL_FLUSH)
-    taken = 0
-
-    def endless() -> Iterator[bytes]:
-        nonlocal taken
-        yield start
-        while True:
-            taken += 50_000
-            yield b"\x00\x00\x00\xff\xff" * 10_000
-
-    with pytest.raises(ValueError, match="too long for the size limit"):
-        gunzip(endless(), 100_000)
-    assert taken < 1 << 20
-
-
-@pytest.mark.parametrize(
-    "spoil", [lambda d: d[:-1], lambda d: d + b"x", lambda d: b"x" + d, lambda _: b"", lambda d: d * 2]
-)
-@pytest.mark.parametrize("part", [7, 100_000])
-def test_damaged_gzip_is_refused(spoil: object, part: int) -> None:
-    assert callable(spoil)
-    with pytest.raises(ValueError, match="gzip stream"):
-        gunzip(cut(spoil(gzip.compress(b"entries" * 50)), part), 1000)
-
-
 def test_our_reader_asks_for_gzip_and_gets_the_entries(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
     codings = list[str]()
 
-    def noted(body: HTTPResponse, encoding: str, size_max: int) -> bytes:
-        codings.append(encoding)
-        return read_encoded(body, encoding, size_max)
+    def noted(response, *limits) -> bytes:
+        codings.append(response.headers.get("content-encoding", ""))
+        return read_body(response, *limits)
 
-    monkeypatch.setattr("glasslog_host.http.http_connection.read_encoded", noted)
+    monkeypatch.setattr("glasslog_host.http.http_client.read_body", noted)
 
     async def work(api: Api) -> None:
         size = await publish(api, 300)

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 import yaml
 
@@ -68,8 +68,8 @@ def find_port() -> int:
 
 def get_status(url: str, **options: Any) -> int | None:
     try:
-        return httpx.get(url, timeout=PATIENCE, **options).status_code
-    except httpx.TransportError:
+        return httpx2.get(url, timeout=PATIENCE, **options).status_code
+    except httpx2.TransportError:
         return None
 
 
@@ -139,7 +139,7 @@ def test_proxy_passes_no_write_or_token_even_to_the_private_api(network: Network
     node = network.testnet.validators[0]
     url = start_proxy(network, node.config.http.bind, tmp_path)
     headers = {"authorization": f"Bearer {node.config.token_path.read_text().strip()}"}
-    with httpx.Client(
+    with httpx2.Client(
         verify=ssl.create_default_context(cafile=tmp_path / "fullchain.pem"), headers=headers, timeout=PATIENCE
     ) as client:
         for path in ("/v1/submissions", "/entries", "/v1/epoch/close"):
@@ -239,7 +239,7 @@ def run_chart(network: Network, node: NodeConfig, tmp_path: Path) -> None:
     assert get_status(f"http://127.0.0.1:{ports['probes']}/metrics") == 200
     headers = {"authorization": f"Bearer {token.read_text().strip()}", "content-type": "application/json"}
     urls = [f"http://127.0.0.1:{ports[name]}/v1/submissions" for name in ("api", "probes", "public")]
-    api, *others = (httpx.post(url, headers=headers, content=b"{", timeout=PATIENCE).status_code for url in urls)
+    api, *others = (httpx2.post(url, headers=headers, content=b"{", timeout=PATIENCE).status_code for url in urls)
     assert api == 400  # the token passed, and the body was read
     assert set(others) <= {404, 405}
     for process in network.processes[-2:]:

@@ -12,7 +12,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 import trio
 from starlette.applications import Starlette
@@ -379,7 +379,7 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
         hub = MemoryHub()
         transport = hub.transport("v0")
         app, peers = Starlette(routes=read_routes(PublishedLog(store))), SyncServer(store, transport)
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client, trio.open_nursery() as nursery:
+        async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app)) as client, trio.open_nursery() as nursery:
 
             async def ask(path: str) -> None:
                 got.append((await client.get(f"http://node{path}", headers={"accept": "application/cbor"})).content)

@@ -11,13 +11,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import count, pairwise
 
-import httpx
+import httpx2
 
 from glasslog.encoding.statement import decode_statement
 from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog_cli.__main__ import run
 from glasslog_host.free_ports import find_free_ports
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.keys.key_files import read_token
 from glasslog_node.config import load_config
 from glasslog_store import Store
@@ -74,8 +74,8 @@ class Consortium:
 
     def status(self, name):
         assert self.processes[name].poll() is None, (self.folder / f"{name}.log").read_text()[-2000:]
-        with suppress(httpx.HTTPError):
-            return httpx.get(f"{self.url(name)}/v1/status", verify=NO_TLS).json()
+        with suppress(httpx2.HTTPError):
+            return httpx2.get(f"{self.url(name)}/v1/status", verify=NO_TLS).json()
         return {}
 
     def separate(self, one, other):
@@ -94,7 +94,7 @@ class Consortium:
         statements = [make_statement(name, secrets.randbits(64)) | padding for _ in range(1 + size // 1_000)]
         headers = {"authorization": f"Bearer {read_token(load_config(self.config(name)).token_path)}"}
         url = f"{self.url(name)}/v1/submissions"
-        response = httpx.post(url, json=statements, headers=headers, verify=NO_TLS, timeout=PATIENCE)
+        response = httpx2.post(url, json=statements, headers=headers, verify=NO_TLS, timeout=PATIENCE)
         assert response.is_success, response.text
         return {statement["subject"][0]["name"] for statement in statements}
 
@@ -203,12 +203,12 @@ class SteadyLoad:
 
     def _submit(self):
         size, headers = 0, {"authorization": f"Bearer {self._token}"}
-        with httpx.Client(base_url=self._url, headers=headers, verify=NO_TLS) as client:
+        with httpx2.Client(base_url=self._url, headers=headers, verify=NO_TLS) as client:
             for number in count():
                 if self._stopped.wait(0.2):
                     return
                 statement = make_statement(self._name, number)
-                with suppress(httpx.HTTPError):  # the node is down, or between two epochs
+                with suppress(httpx2.HTTPError):  # the node is down, or between two epochs
                     client.post("/v1/submissions", json=statement).raise_for_status()
                     self.acknowledged.append(statement["subject"][0]["name"])
                     published = int(client.get("/checkpoint").raise_for_status().text.splitlines()[1])

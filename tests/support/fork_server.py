@@ -30,7 +30,7 @@ from process_descriptors import open_pidfd
 # Nothing here may start a thread, or read a variable that tests change, while it is imported. That excludes
 # huggingface_hub and pyarrow.
 PRELOADED_PACKAGES = ["glasslog", "glasslog_host", "glasslog_node", "glasslog_api", "glasslog_cli"]
-PRELOADED_MODULES = ["httpcore", "httpx", "numpy", "rich.console", "rich.progress", "rich.table", "yaml"]
+PRELOADED_MODULES = ["httpcore2", "httpx2", "numpy", "rich.console", "rich.progress", "rich.table", "yaml"]
 REQUEST_BYTES_MAX = 1 << 20
 DESCRIPTORS_MAX = 253  # the most that Linux passes in one message
 
@@ -43,7 +43,6 @@ class Fork:
 
 
 def preload():
-    sys.modules["httpx._main"] = None  # as the entry point does
     import_module("glasslog_node.network.libp2p_imports").install()
     for package in map(import_module, PRELOADED_PACKAGES):
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):

@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from hashlib import sha256
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_trials import testnet as testnets
 from support.waiting import PATIENCE, wait_until
 from surface.stored import COMMITS, make_cases, run_network, unpack_stored
@@ -53,13 +53,13 @@ def use_network(folder: Path, testnet: testnets.Testnet, indices: Mapping[str, i
     digest = sha256(TransparentStatement.parse((folder / "signed.cose").read_bytes()).leaf).hexdigest()
     for node in testnet.validators:
         url = f"http://{node.config.http.bind}/entries/{digest}"
-        wait_until(lambda url=url: httpx.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).status_code == 200)
+        wait_until(lambda url=url: httpx2.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).status_code == 200)
 
     validators = " ".join(f"--node http://{node.config.http.bind}" for node in testnet.validators)
     run_commands(folder, COMMANDS, validators=validators)
     for path in PATHS:
         url = f"http://{testnet.labs[0].config.http.bind}{path.format(**indices)}"
-        assert httpx.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).status_code == 200, path
+        assert httpx2.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).status_code == 200, path
 
 
 @pytest.mark.parametrize("release", make_cases([COMMITS["0.2.0"], COMMITS["0.1.0"]]))

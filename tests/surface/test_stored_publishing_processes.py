@@ -7,10 +7,10 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_trials import testnet as testnets
 from support.running_testnet import wait_until_idle
 from support.waiting import PATIENCE, wait_until
@@ -51,8 +51,8 @@ def find_relays(testnet: testnets.Testnet) -> list[str]:
     """Return the URLs of the two relays, the sponsor's first, once both answer. They start after their nodes."""
 
     def answers(url: str) -> bool:
-        with suppress(httpx.TransportError):
-            return httpx.get(f"{url}/v1/relay", timeout=PATIENCE, verify=NO_TLS, trust_env=False).is_success
+        with suppress(httpx2.TransportError):
+            return httpx2.get(f"{url}/v1/relay", timeout=PATIENCE, verify=NO_TLS, trust_env=False).is_success
         return False
 
     relays = sorted(testnet.relays, key=lambda url: testnet.relays[url].name)

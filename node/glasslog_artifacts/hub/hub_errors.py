@@ -9,13 +9,16 @@ from enum import Enum, auto
 from http import HTTPStatus
 from importlib import import_module
 from typing import Any
-from urllib.request import getproxies, proxy_bypass
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import describe_os_error
-from glasslog_host.http.http_connection import read_retry_after
-from glasslog_host.http.http_messages import TEMPORARY, blame_proxy
-from glasslog_host.http.http_routes import AUTHORITY_VARIABLES, find_unusable_authorities
+lazy from glasslog_host.http.http_messages import TEMPORARY, blame_proxy, read_retry_after
+lazy from glasslog_host.http.http_routes import (
+    AUTHORITY_VARIABLES,
+    find_proxy,
+    find_unusable_authorities,
+    find_unusable_proxy,
+)
 
 type Foreign = Any
 """The lazily imported module ``huggingface_hub``, or one of its objects."""
@@ -24,7 +27,6 @@ LOG_IN = "run `hf auth login` or set HF_TOKEN"
 _AUTHORITIES = "SSL_CERT_FILE"  # the client ignores the other variables that name a file of authorities
 _ABOUT_TOKEN = re.compile("token|credential", re.IGNORECASE)
 _NOT_ABOUT_AUTHORITY = re.compile("expired|not yet valid|mismatch")
-_PROXY_ADDRESS = re.compile(r"https?://.*|(?!.*://).*", re.IGNORECASE)
 
 
 class Failure(Enum):
@@ -58,14 +60,14 @@ class HubError(OperatingError):
         failure: Its kind, which also decides the code.
         status: The HTTP status, if there was an answer.
         is_temporary: Whether the same request may soon succeed.
-        wait: The seconds that the answer asks to wait, if it does.
+        retry_after: The seconds that the answer asks to wait, or 0.
     """
 
     def __init__(self, failure: Failure, fact: str, next_step: str | None = None, status: int | None = None) -> None:
         super().__init__(_CODES.get(failure, "LOCATION-04"), fact, next_step)
         self.failure, self.status = failure, status
         self.is_temporary = False
-        self.wait: float | None = None
+        self.retry_after = 0.0
 
     def add(self, clause: str) -> None:
         """Append a clause to the description."""
@@ -99,16 +101,8 @@ def explain_offline(url: str) -> HubError:
 
 def explain_settings(error: Exception, url: str) -> HubError:
     """Return the error for a client that could not be created, which reads the proxy and certificate variables."""
-    # With socksio installed, a SOCKS proxy works, and the error has another cause.
-    for scheme, address in getproxies().items() if isinstance(error, ImportError | ValueError) else ():
-        if scheme in ("http", "https", "all") and not _PROXY_ADDRESS.fullmatch(address):
-            names = [name for name in os.environ if name.lower() == f"{scheme}_proxy"] or [f"{scheme}_proxy"]
-            fact = f"{names[0]} names a {address.partition(':')[0][:10]} proxy, which the Hub's client cannot use"
-            install = ", or install the Python package socksio" if isinstance(error, ImportError) else ""
-            return HubError(Failure.NO_ANSWER, fact, f"unset {' '.join(names)}{install}")
-    if isinstance(error, import_hub(url).utils.httpx.InvalidURL):
-        fact = "the Hub's client cannot read the address in https_proxy, http_proxy or all_proxy"
-        return HubError(Failure.NO_ANSWER, fact, "write http://[USER:PASSWORD@]HOST:PORT, with a URL-encoded password")
+    if (unusable := find_unusable_proxy()) is not None:
+        return HubError(Failure.NO_ANSWER, str(unusable), unusable.next_step)
     return _explain_authorities() or explain_error(error, url)
 
 
@@ -140,7 +134,7 @@ def explain_obstacle(response: Foreign, url: str) -> HubError | None:
         fact = f"your account has used up its allowance of downloads, and the Hub refused {url}"
         return HubError(Failure.ACCOUNT, fact, "see the account's billing settings on the Hub", status)
     # A proxy answers an https:// request only while it opens the tunnel, which is a transport error.
-    proxy = _find_proxy(response.url) if response.url.scheme == "http" and not (code or message) else None
+    proxy = find_proxy(response.url) if response.url.scheme == "http" and not (code or message) else None
     if status == HTTPStatus.TOO_MANY_REQUESTS:
         error = _explain_rate_limit(response, url)
     elif proxy is not None and status in (403, 407, 502, 503, 504):
@@ -148,7 +142,7 @@ def explain_obstacle(response: Foreign, url: str) -> HubError | None:
         error = HubError(Failure.NO_ANSWER, *blamed, status)
     elif status in TEMPORARY:
         error = _explain_server(url, status)
-        error.wait = read_retry_after(headers)
+        error.retry_after = read_retry_after(headers) or 0.0
     else:
         return None
     error.is_temporary = status not in (403, 407)
@@ -167,7 +161,8 @@ def _explain_rate_limit(response: Foreign, url: str) -> HubError:
         step += f"; for a higher limit, {LOG_IN}"
     fact = f"the Hub limits the rate of requests, and refused {url} (HTTP 429)"
     error = HubError(Failure.RATE_LIMIT, fact, step, HTTPStatus.TOO_MANY_REQUESTS)
-    error.wait = wait
+    if wait is not None:
+        error.retry_after = wait + 1  # the Hub rounds down
     return error
 
 
@@ -187,7 +182,7 @@ def explain_transport(error: Foreign, url: str) -> HubError:
     else:
         problem = f"the connection to {address.host or 'HF_ENDPOINT'} failed ({type(error).__name__})"
     fact = f"cannot request {url}: {problem}"
-    if (proxy := _find_proxy(address)) is None:
+    if (proxy := find_proxy(address)) is None:
         explained = HubError(Failure.NO_ANSWER, fact, step)
     else:
         explained = HubError(Failure.NO_ANSWER, *blame_proxy(fact, proxy, wants_login=str(error).startswith("407")))
@@ -212,15 +207,6 @@ def _explain_certificate(error: ssl.SSLCertVerificationError, url: str, host: st
     return HubError(
         Failure.NO_ANSWER, f"cannot request {url}: the certificate of {host} was rejected ({problem})", step
     )
-
-
-def _find_proxy(address: Foreign) -> str | None:
-    """Return the ``HOST:PORT`` of the client's proxy for an address. Its rules differ from those of ``find_route``."""
-    proxies = getproxies()
-    proxy = proxies.get(address.scheme) or proxies.get("all")
-    if not proxy or proxy_bypass(address.netloc.decode()):
-        return None
-    return proxy.rpartition("://")[2].rpartition("@")[2].partition("/")[0]
 
 
 def explain_error(error: Foreign, url: str) -> HubError:

@@ -1,8 +1,9 @@
 """The timeouts and retries of every request to the Hugging Face Hub (specs/reference/command-line.md).
 
 The Hub's client has both only for some of its requests, and its retries cannot be limited from outside. So while
-``asking_hub`` is active, each request of the client's session passes through ``_send``, which applies the client's own
-schedule to all of them. The session stays the one that the program configured, and its other users are not affected.
+``asking_hub`` is active, each request of the client's session passes through ``_send``, which gives all of them a
+timeout and glasslog's retries. The session stays the one that the program configured, and its other users are not
+affected.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Callable, Collection, Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
+from math import inf
 from threading import Lock
 from time import monotonic, sleep
 from typing import NamedTuple, TypedDict, Unpack
@@ -30,8 +32,10 @@ from glasslog_artifacts.hub.hub_errors import (
 )
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import describe_os_error
+from glasslog_host.http.retries import keep_trying
 
-_PAUSES_SECONDS = (1, 2, 4, 8, 8)  # those of the client's http_backoff
+_PATIENCE_SECONDS = 23  # that of the client's http_backoff
+_WAITS_MAX = 5  # of the longest length, for one request
 _SECOND_TIMEOUT_SECONDS = 60  # the client's, for a Hub that did not answer within the default timeout
 _TIMEOUT_SECONDS_MAX = 86_400  # people set a huge timeout to mean none, and the client overflows above 24 days
 _WAIT_SECONDS_MAX = 60
@@ -130,42 +134,53 @@ def _send(send: Callable[..., Foreign], request: Foreign, **options: Unpack[_Sen
     """Send a request until it is answered. The client does not repeat a request after the HubError that this raises."""
     if (policy := _policy.get()) is None:
         return send(request, **options)
-    hub, server = import_hub(policy.url), request.url.netloc
+    hub = import_hub(policy.url)
     httpx, constants = hub.utils.httpx, hub.constants
     seconds = request.extensions.get("timeout", {}).get("read") or constants.HF_HUB_ETAG_TIMEOUT
-    seconds = min(seconds, _TIMEOUT_SECONDS_MAX)
-    pauses = iter(_PAUSES_SECONDS)
-    while True:
-        request.extensions["timeout"] = httpx.Timeout(seconds).as_dict()
-        if request.method == "PUT":  # only the client can rewind the file, so it repeats an upload itself
-            return send(request, **options)
+    request.extensions["timeout"] = httpx.Timeout(min(seconds, _TIMEOUT_SECONDS_MAX)).as_dict()
+    if request.method == "PUT":  # only the client can rewind the file, so it repeats an upload itself
+        return send(request, **options)
+    server = request.url.netloc
+    failures: list[HubError] = []
+
+    def attempt(_count: int) -> Foreign:
         try:
             response = send(request, **options)
         except httpx.TransportError as cause:
-            error = explain_transport(cause, policy.url)
-            error.__cause__ = cause
-            if isinstance(cause, httpx.TimeoutException):
-                pauses = iter(()) if seconds >= _SECOND_TIMEOUT_SECONDS else pauses
-                seconds = _SECOND_TIMEOUT_SECONDS if seconds == constants.DEFAULT_ETAG_TIMEOUT else seconds
-        else:
-            if (obstacle := explain_obstacle(response, policy.url)) is None:
-                _outages.pop(server, None)
-                return response
-            error = obstacle
+            if isinstance(cause, httpx.TimeoutException) and seconds == constants.DEFAULT_ETAG_TIMEOUT:
+                request.extensions["timeout"] = httpx.Timeout(_SECOND_TIMEOUT_SECONDS).as_dict()
+            raise explain_transport(cause, policy.url) from cause
+        if (obstacle := explain_obstacle(response, policy.url)) is not None:
             response.close()
-        if not _may_repeat(request, error, policy):
-            raise error
-        pause, now = next(pauses, None), monotonic()
-        if pause is None or (server in _outages and now < _outages[server] + _OUTAGE_SECONDS):
-            _outages[server] = now
-            raise error
-        wait = pause if error.wait is None else error.wait + 1  # the Hub rounds down
-        warn(policy.url, f"{error.fact}. Trying again in {wait:.0f} s.")
-        sleep(wait)
+            raise obstacle
+        _outages.pop(server, None)
+        return response
+
+    def find_patience(error: HubError) -> float:
+        failures.append(error)
+        if not _may_repeat(request, error, policy) or monotonic() < _outages.get(server, -inf) + _OUTAGE_SECONDS:
+            return 0.0
+        return _WAITS_MAX * policy.wait_max if error.retry_after else _PATIENCE_SECONDS
+
+    def announce_and_sleep(pause: float) -> None:
+        error = failures[-1]
+        if error.retry_after:
+            warn(policy.url, f"{error.fact}. Trying again in {pause:.0f} s.")
+        elif len(failures) == 1:
+            warn(policy.url, f"{error.fact}. Trying again for {_PATIENCE_SECONDS} s.")
+        sleep(pause)
+
+    try:
+        return keep_trying(attempt, HubError, find_patience, sleep=announce_and_sleep, retry_after_max=inf)
+    except HubError as error:
+        if _may_repeat(request, error, policy):
+            _outages[server] = monotonic()
+        raise
 
 
 def _may_repeat(request: Foreign, error: HubError, policy: _Policy) -> bool:
     is_change = request.method == "POST" and _CHANGES_THE_HUB.search(request.url.path)
     if is_change and error.failure is not Failure.RATE_LIMIT:  # the Hub may have made the change
         return False
-    return error.is_temporary and error.failure not in policy.tolerated and (error.wait or 0) <= policy.wait_max
+    is_short = error.retry_after <= policy.wait_max + 1  # the second that is added for the Hub's rounding
+    return error.is_temporary and error.failure not in policy.tolerated and is_short

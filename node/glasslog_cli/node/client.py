@@ -20,12 +20,11 @@ from glasslog_host.http.client_errors import (
     UnacknowledgedError,
     is_interruption,
 )
+from glasslog_host.http.retries import RETRY_AFTER_SECONDS_MAX, keep_trying
 from glasslog_host.http.submission_client import (
     OUTAGE_SECONDS,
     RESPONSE_BYTES_MAX,
-    RETRY_AFTER_SECONDS_MAX,
     SubmissionClient,
-    keep_trying,
 )
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
@@ -100,7 +99,9 @@ class NodeClient(SubmissionClient):
             return _WRONG_ADDRESS_SECONDS if 0 < error.status < 500 else self._outage_seconds
 
         try:
-            return keep_trying(lambda _failures: self.post_submission(body, media_type, key, query), find_patience)
+            return keep_trying(
+                lambda _failures: self.post_submission(body, media_type, key, query), ClientError, find_patience
+            )
         except ClientError as error:
             if may_have_arrived and (is_interruption(error) or error.status in (401, 403, 500)):
                 raise UnacknowledgedError(error, key) from error
@@ -116,7 +117,7 @@ class NodeClient(SubmissionClient):
             silence = self._timeout
 
         def send() -> HttpResponse:
-            # A pool sends a request again if a kept connection has closed, which not every POST of a command allows.
+            # A kept connection may close just as it is used, and not every POST of a command may be sent again.
             with closing(ConnectionPool(self.name)) as pool:
                 try:
                     return pool.send(path, size_max=RESPONSE_BYTES_MAX, body=body, headers=headers, silence=silence)

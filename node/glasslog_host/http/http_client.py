@@ -1,25 +1,29 @@
 """The HTTP client for logs, nodes, sponsors, witnesses, webhooks and model APIs (specs/reference/command-line.md).
 
-It decides which redirects are followed and which failures are retried. A call returns a complete response with any
-status, or raises an error that names the cause. Only ``ConnectionPool`` needs closing.
+httpx2 makes the connections, and chooses proxies as it does for the Hub. This module decides where credentials may go,
+which redirects are followed and which failures are retried. A call returns a complete response with any status, or
+raises an error that names the cause. Only ``ConnectionPool`` needs closing.
 """
 
 from __future__ import annotations
 
-import http.client
+import logging
 import os
-import random
 import ssl
 import time
 from collections.abc import Mapping
-from contextlib import closing, suppress
-from string import punctuation
+from contextlib import ExitStack, closing
+from contextvars import ContextVar
+from functools import cached_property
+from http import HTTPStatus
+from math import inf
 from threading import Lock
 from types import MappingProxyType
-from urllib.parse import quote, urljoin, urlsplit
-from weakref import WeakSet
+from typing import Any
 
-from glasslog_host.http.http_connection import Connection, Request
+import httpx2
+
+from glasslog_host.http.http_limits import Deadline, read_body
 from glasslog_host.http.http_messages import (
     REDIRECTS,
     TEMPORARY,
@@ -27,29 +31,31 @@ from glasslog_host.http.http_messages import (
     Condense,
     HttpResponse,
     NoResponseError,
+    find_os_error,
+    read_retry_after,
 )
-from glasslog_host.http.http_routes import Route, encode_login, find_route, load_authorities
+from glasslog_host.http.http_routes import (
+    NO_TLS,
+    check_address,
+    find_proxy,
+    is_local_host,
+    load_authorities,
+    open_client,
+    open_unix_transport,
+)
+from glasslog_host.http.retries import RETRY_AFTER_SECONDS_MAX, keep_trying
 from glasslog_host.node_address import UNIX_PREFIX
 
-# Trusts no certificate. It spares a node's asynchronous clients, which only use loopback, loading the authorities.
-NO_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-TRIES = 4
+TRIES = 6
 SILENCE_SECONDS = 30.0  # the default for the longest wait for a single byte
 ANSWER_SECONDS = 600.0  # the default deadline for a response, beyond one silence: 16 MB over a slow line
-PAUSE_SECONDS = 0.5  # before the second try; doubles
-WAIT_SECONDS_MAX = 60.0  # a longer Retry-After is not waited for; the response is returned instead
-_USUAL_HEADERS = {"accept-encoding": "gzip, identity", "user-agent": "glasslog"}
 _REDIRECTS_MAX = 10
-_IDLE_SECONDS = 30.0  # a NAT may have forgotten an older connection, which would then stay silent
-_IDLE_MAX = 64
-_BROKEN = (
-    ConnectionResetError,
-    ConnectionAbortedError,
-    BrokenPipeError,
-    http.client.IncompleteRead,
-    ssl.SSLEOFError,
-)
+_UNIX_ORIGIN = "http://node"
 _NOTHING: Mapping[str, str] = MappingProxyType({})
+
+# httpx2 logs every URL, and that of a webhook or a model API may be a secret. A program's own requests stay logged.
+_is_sending = ContextVar("is_sending", default=False)
+logging.getLogger("httpx2").addFilter(lambda _record: not _is_sending.get())
 
 
 def ask(
@@ -66,31 +72,45 @@ def ask(
         return pool.ask(None, size_max=size_max, body=body, headers=headers, ends=ends, tries=tries)
 
 
+class _TemporaryError(Exception):
+    """An attempt whose outcome may be better next time."""
+
+    def __init__(self, outcome: HttpResponse | BrokenOffError, retry_after: float) -> None:
+        self.outcome = outcome
+        self.retry_after = retry_after
+
+
 class ConnectionPool:
     """A thread-safe pool of keep-alive connections for requests under one base address, proxied or redirected too.
 
     The address is ``http://``, ``https://`` or ``unix:PATH``. ``received`` counts the bytes of all responses.
     A request is secret if it has an Authorization header or a login in its address, or if the pool ``is_secret``.
     A secret request never passes a proxy in clear text, and never follows a redirect to another origin.
-
-    A request is sent again if the server has closed a kept connection, so it must be safe to repeat.
+    A ``transport`` alone decides about proxies and certificates.
     """
 
     def __init__(
-        self, address: str, *, is_secret: bool = False, follows_redirects: bool = True, accepts_gzip: bool = True
+        self,
+        address: str,
+        *,
+        is_secret: bool = False,
+        follows_redirects: bool = True,
+        accepts_gzip: bool = True,
+        transport: httpx2.BaseTransport | None = None,
     ) -> None:
-        self._usual_headers = _USUAL_HEADERS if accepts_gzip else _USUAL_HEADERS | {"accept-encoding": "identity"}
         self.received = 0
-        self._address, self._login = _split_login(address)
-        self._is_secret, self._follows_redirects = is_secret, follows_redirects
-        self._routes: dict[tuple[str, str, bool], Route] = {}
-        self._idle: list[Connection] = []  # oldest first
-        self._busy: set[Connection] = set()
-        self._tls: ssl.SSLContext | None = None
+        self._address = address
+        self._is_secret = is_secret
+        self._follows_redirects = follows_redirects and not address.startswith(UNIX_PREFIX)
+        self._headers = {"accept-encoding": "gzip, identity" if accepts_gzip else "identity", "user-agent": "glasslog"}
+        self._transport = transport
+        self._clients: dict[tuple[int, str, str, bool], httpx2.Client] = {}
+        self._proxies: dict[tuple[str, bytes], str | None] = {}  # by the server's scheme and place
+        self._resources = ExitStack()
+        self._running: set[Deadline] = set()
         self._resume_at = 0.0
         self._is_closed = False
         self._lock = Lock()
-        _pools.add(self)
 
     def ask(
         self,
@@ -107,28 +127,36 @@ class ConnectionPool:
 
         ``ends`` is the deadline for all attempts together. A Retry-After delays all of the pool's calls of ``ask``.
         """
-        attempt = 0
-        while True:
-            attempt += 1
-            if ends is None or self._resume_at < ends:
+        deadline = inf if ends is None else ends
+        tries_left = tries
+
+        def attempt(_failures: int) -> HttpResponse:
+            nonlocal tries_left
+            tries_left -= 1
+            if time.monotonic() < self._resume_at < deadline:
                 time.sleep(max(0.0, self._resume_at - time.monotonic()))
-            pause = PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.75, 1.25)  # noqa: S311 - no secret
-            answer: HttpResponse | NoResponseError
             try:
                 answer = self.send(path, size_max=size_max, headers=headers, body=body, ends=ends, condense=condense)
             except BrokenOffError as error:
-                answer = error
-            else:
-                if answer.status not in TEMPORARY:
-                    return answer
-                pause = max(pause, asked := answer.retry_after or 0.0)
-                if asked <= WAIT_SECONDS_MAX:
-                    self._resume_at = max(self._resume_at, time.monotonic() + asked)
-            if attempt >= tries or pause > WAIT_SECONDS_MAX or (ends is not None and time.monotonic() + pause >= ends):
-                if isinstance(answer, NoResponseError):
-                    raise answer
+                raise _TemporaryError(error, 0.0) from error
+            if answer.status not in TEMPORARY:
                 return answer
-            time.sleep(pause)
+            asked = answer.retry_after or 0.0
+            if asked <= RETRY_AFTER_SECONDS_MAX:
+                self._resume_at = max(self._resume_at, time.monotonic() + asked)
+            raise _TemporaryError(answer, asked)
+
+        def find_patience(error: _TemporaryError) -> float:
+            wait_max = min(RETRY_AFTER_SECONDS_MAX, deadline - time.monotonic())
+            return inf if tries_left > 0 and error.retry_after <= wait_max else 0.0
+
+        try:
+            return keep_trying(attempt, _TemporaryError, find_patience)
+        except _TemporaryError as error:
+            outcome = error.outcome
+        if isinstance(outcome, BrokenOffError):
+            raise outcome
+        return outcome
 
     def send(
         self,
@@ -155,150 +183,163 @@ class ConnectionPool:
         Raises:
             NoResponseError: no complete response arrived in time.
         """
-        url = self._address if path is None else f"{self._address.rstrip('/')}/{path.removeprefix('/')}"
-        sent = self._usual_headers | {name.lower(): value for name, value in headers.items()} | self._login
-        silence = SILENCE_SECONDS if silence is None else silence
-        ends = time.monotonic() + silence + ANSWER_SECONDS if ends is None else ends
-        request = Request(body, sent, size_max, ends, silence, self._is_secret or "authorization" in sent, condense)
-        route = None
+        if silence is None:
+            silence = SILENCE_SECONDS
+        if ends is None:
+            ends = time.monotonic() + silence + ANSWER_SECONDS
+        deadline = Deadline(ends, silence)
+        sent = self._headers | {name.lower(): value for name, value in headers.items()}
+        with self._lock:
+            if self._is_closed:
+                raise NoResponseError("the connection was closed")
+            self._running.add(deadline)
+        token = _is_sending.set(True)
         try:
-            for _ in range(_REDIRECTS_MAX + 1):
-                route, target = self._locate(url, is_secret=request.is_secret)
-                answer = self._send_over(route, url, target, request)
-                if not self._follows_redirects or (location := _find_redirect(answer, request)) is None:
-                    return answer
-                url = location
-        except (OSError, ValueError, http.client.HTTPException) as error:
-            raise _explain(error, request, route) from error
-        raise NoResponseError("the server's redirects could not be followed, because they do not end", route)
+            return self._follow_redirects(path, sent, body, deadline, size_max, condense)
+        finally:
+            _is_sending.reset(token)
+            with self._lock:
+                self._running.remove(deadline)
+                self._release_if_unused()
 
     def close(self) -> None:
-        """Close all connections. Requests in progress fail."""
+        """Close all connections. Requests in progress fail at their next read."""
         with self._lock:
             self._is_closed = True
-            for connection in self._busy:
-                connection.abort()
-            while self._idle:
-                self._idle.pop().close()
+            for deadline in self._running:
+                deadline.expire()
+            self._release_if_unused()
 
-    def reset_in_child(self) -> None:
-        """Release the connections that a forked process inherited, without disturbing its parent's use of them."""
-        for connection in self._idle:
-            connection.close()
-        self._idle, self._busy, self._lock = [], set(), Lock()
+    def _release_if_unused(self) -> None:
+        # If a socket were closed under a waiting thread, that thread could read the next file that gets its number.
+        if self._is_closed and not self._running:
+            self._resources.close()
 
-    def _locate(self, url: str, *, is_secret: bool) -> tuple[Route, str]:
-        """Return a URL's route and request target."""
-        if url.startswith(UNIX_PREFIX):
-            scheme, host, target = "unix", self._address, url.removeprefix(self._address)
-        else:
-            parts = urlsplit(url)
-            scheme, host, target = parts.scheme, parts.netloc, (parts.path or "/") + (parts.query and f"?{parts.query}")
-        server = (scheme, host, is_secret)
-        route = self._routes.get(server) or self._routes.setdefault(
-            server, find_route(scheme, host, is_secret=is_secret)
-        )
-        target = quote(target, safe=punctuation)
-        return route, f"http://{route.host}{target}" if route.proxy and route.scheme == "http" else target
+    def _follow_redirects(
+        self,
+        path: str | None,
+        headers: Mapping[str, str],
+        body: bytes | None,
+        deadline: Deadline,
+        size_max: int,
+        condense: Condense | None,
+    ) -> HttpResponse:
+        shown = _join(self._address, path)
+        url = self._parse_url(path)
+        login = (url.username, url.password) if url.userinfo else None
+        is_secret = self._is_secret or login is not None or "authorization" in headers
+        for _ in range(_REDIRECTS_MAX + 1):
+            is_exposed = is_secret and url.scheme == "http"  # a proxy could read the credentials
+            try:
+                request = httpx2.Request("GET" if body is None else "POST", url, headers=headers, content=body)
+                with closing(self._open_response(request, login, deadline, is_exposed=is_exposed)) as response:
+                    content = read_body(response, deadline, size_max, condense)
+            except (httpx2.HTTPError, httpx2.InvalidURL, OSError, ValueError) as error:
+                failure = _explain(error, deadline, self._proxies.get((url.scheme, url.netloc)))
+                if is_exposed and not self._is_local(url):
+                    failure.avoided_proxy = find_proxy(url)
+                raise failure from find_os_error(error) or error
 
-    def _send_over(self, route: Route, url: str, target: str, request: Request) -> HttpResponse:
-        kept = self._take_idle(route)
-        if kept is not None:
-            with suppress(*_BROKEN, ssl.SSLError):  # servers close idle connections at any time, some with a 408
-                answer = self._exchange(kept, url, target, request)
-                if answer.status != http.client.REQUEST_TIMEOUT:
-                    return answer
-        return self._exchange(Connection(route, self._find_tls(route)), url, target, request)
+            answer = self._record(response, shown, content)
+            if not self._follows_redirects or answer.status not in REDIRECTS:
+                return answer
+            if response.next_request is None or response.next_request.url.scheme not in ("http", "https"):
+                raise NoResponseError(f"the server's redirect could not be followed ({answer.status})", answer.proxy)
+            if not _may_follow(response, response.next_request.url, is_secret=is_secret):
+                return answer
+            url = response.next_request.url
+            shown = str(url)
+        raise NoResponseError("the server's redirects could not be followed, because they do not end", answer.proxy)
 
-    def _take_idle(self, route: Route) -> Connection | None:
-        with self._lock:
-            expired = time.monotonic() - _IDLE_SECONDS
-            while self._idle and (self._idle[0].idle_since < expired or len(self._idle) > _IDLE_MAX):
-                self._idle.pop(0).close()
-            # The newest connection has the widest congestion window.
-            at = max((at for at, idle in enumerate(self._idle) if idle.route is route), default=None)
-            return None if at is None else self._idle.pop(at)
-
-    def _find_tls(self, route: Route) -> ssl.SSLContext | None:
-        if route.scheme != "https" and not route.is_proxy_tls:
-            return None
-        with self._lock:
-            self._tls = self._tls or load_authorities()  # slow, so only once, and only if needed
-            return self._tls
-
-    def _exchange(self, connection: Connection, url: str, target: str, request: Request) -> HttpResponse:
-        connection.prepare(request)
-        with self._lock:
-            self._busy.add(connection)
-            if self._is_closed:
-                connection.abort()
-        received = 0
+    def _parse_url(self, path: str | None) -> httpx2.URL:
+        base = _UNIX_ORIGIN if self._address.startswith(UNIX_PREFIX) else self._address
         try:
-            answer = connection.exchange(url, target, request)
-            received = answer.received
-            return answer
-        finally:
-            with self._lock:
-                self.received += received
-                self._busy.discard(connection)
-                if connection.is_reusable and not self._is_closed:
-                    connection.idle_since = time.monotonic()
-                    self._idle.append(connection)
-                else:
-                    connection.close()
+            check_address(base)
+            return httpx2.URL(_join(base, path))
+        except (httpx2.InvalidURL, ValueError) as error:
+            raise NoResponseError(str(error).lower()) from ValueError(error)
+
+    def _open_response(
+        self, request: httpx2.Request, login: tuple[str, str] | None, deadline: Deadline, *, is_exposed: bool
+    ) -> httpx2.Response:
+        url = request.url
+        client = self._find_client(url, is_exposed=is_exposed)
+        request.extensions["timeout"] = deadline.list_timeouts()
+
+        def note_proxy(event: str, details: Mapping[str, Any]) -> None:
+            # httpx2 does not say which proxy it chose, but it says where it connects to.
+            if event == "connection.connect_tcp.started":
+                host, port = details["host"], details["port"]
+                is_server = host == url.raw_host.decode() and port == url.origin.port
+                self._proxies[url.scheme, url.netloc] = None if is_server else f"{host}:{port}"
+
+        if client.trust_env:
+            request.extensions["trace"] = note_proxy
+        return client.send(request, auth=login, stream=True)
+
+    def _find_client(self, url: httpx2.URL, *, is_exposed: bool) -> httpx2.Client:
+        key = (os.getpid(), url.scheme, url.host, is_exposed)  # a forked process must not share connections
+        with self._lock:
+            if key not in self._clients:
+                transport = self._transport
+                if transport is None and self._address.startswith(UNIX_PREFIX):
+                    transport = self._resources.enter_context(open_unix_transport(self._address))
+                tls = self._authorities if url.scheme == "https" else NO_TLS
+                client = open_client(tls, transport, is_direct=is_exposed or self._is_local(url))
+                self._clients[key] = self._resources.enter_context(client)
+            return self._clients[key]
+
+    def _is_local(self, url: httpx2.URL) -> bool:
+        return self._address.startswith(UNIX_PREFIX) or is_local_host(url.host)
+
+    @cached_property
+    def _authorities(self) -> ssl.SSLContext:
+        return load_authorities()  # slow, so only once, and only if needed
+
+    def _record(self, response: httpx2.Response, shown: str, content: bytes) -> HttpResponse:
+        """Count a response's bytes, and return it without its connection."""
+        headers = dict(response.headers.items())
+        head = f"HTTP/1.1 200 {response.reason_phrase}\r\n\r\n"
+        head += "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        with self._lock:
+            self.received += len(head) + response.num_bytes_downloaded
+        proxy = self._proxies.get((response.url.scheme, response.url.netloc))
+        return HttpResponse(shown, response.status_code, content, read_retry_after(headers), proxy, headers)
 
 
-def _split_login(address: str) -> tuple[str, dict[str, str]]:
-    """Return an address without its ``USER:PASSWORD@``, and the header for that login."""
-    scheme, separator, rest = address.partition("://")
-    login, at, _ = rest.partition("/")[0].rpartition("@")
-    if not at or address.startswith(UNIX_PREFIX):
-        return address, {}
-    return f"{scheme}{separator}{rest.removeprefix(login + at)}", {"authorization": encode_login(login)}
+def _join(address: str, path: str | None) -> str:
+    if path is None:
+        return address
+    return f"{address.rstrip('/')}/{path.removeprefix('/')}"
 
 
-def _find_redirect(answer: HttpResponse, request: Request) -> str | None:
-    """Return where to repeat a request; None if the response is no redirect, or one that it must not follow.
-
-    Raises:
-        ValueError: the redirect has no usable location.
-    """
-    if answer.status not in REDIRECTS or answer.url.startswith(UNIX_PREFIX):
-        return None
-    given = answer.headers.get("location", "")
-    location = urljoin(answer.url, quote(given, punctuation, "latin-1"))
-    old, new = urlsplit(answer.url), urlsplit(location)
-    if not given or new.scheme not in ("http", "https"):
-        raise ValueError(f"the server's redirect could not be followed ({answer.status})")
-    if request.is_secret and (new.scheme, new.netloc) != (old.scheme, old.netloc):
-        return None
-    if request.body is None:
-        return location
+def _may_follow(redirect: httpx2.Response, new: httpx2.URL, *, is_secret: bool) -> bool:
+    """Return whether to repeat a request unchanged at a redirect's address."""
+    old = redirect.url
+    if is_secret and new.origin != old.origin:
+        return False
+    if redirect.request.method == "GET":
+        return True
     # A sign-in page would answer a POST with 200. A server that has only moved keeps the path.
-    is_downgrade = (old.scheme, new.scheme) == ("https", "http")
-    keeps_path = (new.path, new.query) == (old.path, old.query)
-    return location if keeps_path and not is_downgrade and answer.status != http.client.SEE_OTHER else None
+    is_downgrade = old.scheme == "https" and new.scheme == "http"
+    return new.raw_path == old.raw_path and not is_downgrade and redirect.status_code != HTTPStatus.SEE_OTHER
 
 
-def _explain(error: Exception, request: Request, route: Route | None) -> NoResponseError:
-    if time.monotonic() >= request.ends:
-        return NoResponseError("no complete response in time", route)
-    if isinstance(error, TimeoutError):
-        return NoResponseError(f"no data for {request.silence:g} seconds", route)
-    if isinstance(error, _BROKEN):
-        return BrokenOffError("the connection broke off", route)
-    if str(error).startswith("Tunnel connection failed: 5"):  # the standard library gives the status only as text
-        return BrokenOffError(str(error).lower(), route)
-    if isinstance(error, http.client.BadStatusLine):
-        return NoResponseError("its response is not HTTP", route)
-    return NoResponseError(str(error).lower() or type(error).__name__, route)
-
-
-def _reset_pools() -> None:
-    for pool in _pools:
-        pool.reset_in_child()
-
-
-_pools = WeakSet[ConnectionPool]()
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_reset_pools)
+def _explain(error: Exception, deadline: Deadline, proxy: str | None) -> NoResponseError:
+    cause = find_os_error(error)
+    if deadline.has_passed:
+        return NoResponseError("no complete response in time", proxy)
+    if isinstance(error, httpx2.TimeoutException):
+        return NoResponseError(f"no data for {deadline.silence:g} seconds", proxy)
+    if isinstance(cause, ConnectionResetError | ConnectionAbortedError | BrokenPipeError | ssl.SSLEOFError):
+        return BrokenOffError("the connection broke off", proxy)
+    if isinstance(error, httpx2.RemoteProtocolError):
+        return BrokenOffError("the connection broke off, or its response is not HTTP", proxy)
+    if isinstance(error, httpx2.LocalProtocolError):  # its text would quote the header, which may be a token
+        return NoResponseError("a header of the request has a character that HTTP does not allow", proxy)
+    if isinstance(error, httpx2.DecodingError):
+        return NoResponseError(f"the response's gzip stream is damaged: {str(error).lower()}", proxy)
+    if isinstance(error, httpx2.ProxyError):  # its text begins with the status
+        kind = BrokenOffError if str(error).startswith("5") else NoResponseError
+        return kind(f"tunnel connection failed: {str(error).lower()}", proxy)
+    return NoResponseError(str(error).lower() or type(error).__name__, proxy)

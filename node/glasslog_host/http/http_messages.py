@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import re
 import ssl
+import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import urljoin
 
-from glasslog_host.http.http_routes import ProxySettingError, Route, find_unusable_authorities, hide_login
+import httpx2
+
+from glasslog_host.http.http_routes import ProxySettingError, find_unusable_authorities, hide_login
 
 type Condense = Callable[[Iterable[bytes]], bytes]
 """A function that reads a body of any length in parts, and returns what to keep. A retry calls it again."""
@@ -22,6 +26,7 @@ _GATEWAY_ERRORS = (502, 503, 504)
 _UNKNOWN_AUTHORITY = (2, 18, 19, 20, 21)  # OpenSSL's codes for a chain that ends at no trusted certificate
 _PAGE = re.compile(rb"(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|head|!--)\b", re.IGNORECASE)
 _TITLE = re.compile(rb"<title[^>]*>([^<]{1,400})", re.IGNORECASE)
+_SECONDS = re.compile(r"[0-9]{1,9}(\.[0-9]+)?")
 _LOCATION_MAX = 200  # characters that are shown
 
 
@@ -36,8 +41,7 @@ class Explanation(NamedTuple):
 class HttpResponse:
     """A complete HTTP response from ``url``, after redirects. The body exceeds the size limit by at most a byte.
 
-    ``retry_after`` is in seconds, and ``proxy`` names the proxy used, if any. ``received`` counts the header and body
-    bytes as transferred. The names in ``headers`` are in lower case.
+    ``retry_after`` is in seconds, and ``proxy`` names the proxy used, if any. Names in ``headers`` are in lower case.
     """
 
     url: str
@@ -45,7 +49,6 @@ class HttpResponse:
     body: bytes
     retry_after: float | None = None
     proxy: str | None = None
-    received: int = 0
     headers: Mapping[str, str] = field(default_factory=dict[str, str])
 
     @property
@@ -110,38 +113,67 @@ class HttpResponse:
 
 
 class NoResponseError(Exception):
-    """A request that got no complete response. ``route`` is how it was sent, if it got that far."""
+    """A request that got no complete response. Its ``__cause__`` is the system's error, if there was one.
 
-    def __init__(self, fact: str, route: Route | None = None) -> None:
+    Attributes:
+        proxy: The ``HOST:PORT`` of the proxy that was used, if any.
+        avoided_proxy: The proxy that was not used, because it could read the request's credentials.
+    """
+
+    def __init__(self, fact: str, proxy: str | None = None) -> None:
         super().__init__(fact)
-        self.route = route
-
-    @property
-    def proxy(self) -> str | None:
-        """The proxy that was used, if any."""
-        return None if self.route is None else self.route.proxy
+        self.proxy = proxy
+        self.avoided_proxy: str | None = None
 
     def explain(self) -> Explanation:
         """Return the cause, with a next step if it concerns a certificate or a proxy."""
         cause = self.__cause__
         if isinstance(cause, ProxySettingError):
-            return Explanation(
-                str(cause), "set that variable to a proxy at http://HOST:PORT, or add the host to no_proxy"
-            )
+            return Explanation(str(cause), cause.next_step)
         if isinstance(cause, ssl.SSLCertVerificationError):
             return _explain_certificate(cause)
         if isinstance(cause, ssl.SSLError) and cause.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
             return Explanation("the server does not answer with TLS", "check the port, and whether it needs http://")
         if self.proxy is not None:
             return blame_proxy(str(self), self.proxy, wants_login="failed: 407" in str(self))
-        if self.route is not None and self.route.avoided_proxy is not None:
-            fact = f"{self}. The proxy {self.route.avoided_proxy} was not used, because it could read the credentials"
+        if self.avoided_proxy is not None:
+            fact = f"{self}. The proxy {self.avoided_proxy} was not used, because it could read the credentials"
             return Explanation(fact, "if only the proxy can reach this server, use an https:// address")
         return Explanation(str(self))
 
 
 class BrokenOffError(NoResponseError):
     """A connection that broke before the response was complete, or that a proxy failed to make; a retry may succeed."""
+
+
+def find_os_error(error: BaseException) -> OSError | None:
+    """Return the system's error behind a failed connection, which httpx2 wraps twice."""
+    cause: BaseException | None = error
+    if isinstance(error, httpx2.NetworkError | httpx2.TimeoutException):
+        while cause is not None and not isinstance(cause, OSError):
+            cause = cause.__cause__ or cause.__context__
+    return cause if isinstance(cause, OSError) else None
+
+
+def read_retry_after(headers: Mapping[str, str]) -> float | None:
+    """Return the seconds to wait: Azure's ``retry-after-ms``, or ``Retry-After`` as a number or a date.
+
+    A date is taken relative to the server's Date header, because the two clocks may differ.
+    """
+    for name, per_second in (("retry-after-ms", 1_000), ("retry-after", 1)):
+        if _SECONDS.fullmatch(value := headers.get(name, "").strip()):
+            return float(value) / per_second
+    until = _read_date(headers.get("retry-after", ""))
+    if until is None:
+        return None
+    return max(0.0, until - (_read_date(headers.get("date", "")) or time.time()))
+
+
+def _read_date(value: str) -> float | None:
+    try:
+        return parsedate_to_datetime(value).timestamp() if value else None
+    except ValueError, OverflowError:
+        return None
 
 
 def blame_proxy(fact: str, proxy: str, *, wants_login: bool = False) -> Explanation:

@@ -8,8 +8,9 @@ from contextlib import suppress
 from threading import Condition, Thread
 from time import monotonic
 
-from glasslog_host.http.http_client import TRIES, WAIT_SECONDS_MAX, ConnectionPool
+from glasslog_host.http.http_client import TRIES, ConnectionPool
 from glasslog_host.http.http_messages import HttpResponse, NoResponseError
+from glasslog_host.http.retries import RETRY_AFTER_SECONDS_MAX
 
 type File = tuple[str, int]
 """A path below the server's address, and the file's size limit."""
@@ -96,7 +97,7 @@ class Prefetcher:
             finally:
                 with self._changed:
                     if response is None or response.status not in _DEFINITE:
-                        is_banned = response is not None and (response.retry_after or 0) > WAIT_SECONDS_MAX
+                        is_banned = response is not None and (response.retry_after or 0) > RETRY_AFTER_SECONDS_MAX
                         self._allowed = 1 if is_banned else max(1, min(self._allowed, self._connections) - 1)
                         self._keep(file, None)
                     self._running.remove(file)

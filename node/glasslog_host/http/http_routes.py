@@ -6,47 +6,32 @@ import os
 import re
 import socket
 import ssl
-from base64 import b64encode
-from collections.abc import Iterable
-from contextlib import suppress
-from importlib import import_module
-from ipaddress import IPv6Address, ip_address, ip_network
-from typing import NamedTuple
-from urllib.parse import unquote, urlsplit
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager, suppress
+from http.cookiejar import CookieJar, DefaultCookiePolicy
+from ipaddress import IPv6Address, ip_address
+from urllib.parse import urlsplit
+from urllib.request import getproxies, proxy_bypass
 
+import httpx2
+
+from glasslog_host.http.admin_socket import shorten_socket_path
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.text_files import trim_variable
 
+# Trusts no certificate. It spares clients that use no TLS loading the authorities.
+NO_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
-_DEFAULT_PORTS = {"http": 80, "https": 443}
-_HOST_AND_PORT = re.compile(r"(?:\[(?P<address>[^]]*)\]|(?P<name>[^:]*))(?::(?P<port>[0-9]{1,5}))?")
+_LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=64)
 _LOGIN_IN_URL = re.compile(r"(?<=://)[^/]*@")
+_PROXY_ERRORS = (ImportError, ValueError, httpx2.InvalidURL)
 
 
 class ProxySettingError(ValueError):
     """A proxy in the environment that cannot be used."""
 
-
-class Route(NamedTuple):
-    """The way to one server. ``host`` is ``HOST[:PORT]``, or the whole address of a Unix socket.
-
-    Attributes:
-        proxy: The proxy's ``HOST:PORT``, if one is used.
-        proxy_login: The value of ``Proxy-Authorization``, if the proxy's address has a login.
-        avoided_proxy: The proxy that is not used, because it could read the request's credentials.
-    """
-
-    scheme: str
-    host: str
-    proxy: str | None = None
-    is_proxy_tls: bool = False
-    proxy_login: str | None = None
-    avoided_proxy: str | None = None
-
-    @property
-    def name(self) -> str:
-        """The server's name or IP address, without the port."""
-        return urlsplit(f"//{self.host}").hostname or ""
+    def __init__(self, fact: str, next_step: str) -> None:
+        super().__init__(fact)
+        self.next_step = next_step
 
 
 def check_address(address: str) -> None:
@@ -60,66 +45,55 @@ def check_address(address: str) -> None:
         raise ValueError("the address has the port 0")
 
 
-def find_route(scheme: str, host: str, *, is_secret: bool) -> Route:
-    """Return the route through the environment's proxy, unless the host is this machine or is in ``no_proxy``.
-
-    A request that ``is_secret`` uses a proxy only for a TLS tunnel, because a proxy can read plain HTTP.
+def open_client(tls: ssl.SSLContext, transport: httpx2.BaseTransport | None, *, is_direct: bool) -> httpx2.Client:
+    """Return a client without cookies. Unless it ``is_direct``, it uses the environment's proxies.
 
     Raises:
-        ValueError: the address is invalid, or the proxy does not speak HTTP.
+        ProxySettingError: a proxy variable cannot be used.
     """
-    if scheme == "unix":
-        return Route(scheme, host)
-    check_address(f"{scheme}://{host}")
-    direct = Route(scheme, host)
-    proxy = _find_proxy(scheme, direct.name, host)
-    if proxy is None:
-        return direct
-    proxy_scheme, _, rest = proxy.rpartition("://")
-    login, _, place = rest.rpartition("@")
-    place = unquote(place.partition("/")[0])
-    if is_secret and scheme == "http":
-        return direct._replace(avoided_proxy=place)
-    if proxy_scheme.lower() not in ("", "http", "https"):
-        raise ProxySettingError(
-            f"{scheme}_proxy names a {proxy_scheme[:10]} proxy, and only HTTP proxies are supported"
+    no_cookies = CookieJar(DefaultCookiePolicy(allowed_domains=[]))
+    try:
+        return httpx2.Client(
+            verify=tls, transport=transport, trust_env=not is_direct, limits=_LIMITS, cookies=no_cookies
         )
-    is_proxy_tls = proxy_scheme.lower() == "https"
-    if login and is_proxy_tls and scheme == "https":
-        # The standard library has no TLS inside TLS, so it asks for the tunnel in clear text.
-        raise ProxySettingError("https_proxy names an https:// proxy, but its login could be sent only in clear text")
-    return Route(scheme, host, place, is_proxy_tls, encode_login(login) if login else None)
+    except _PROXY_ERRORS as error:
+        raise (find_unusable_proxy() or error) from None  # httpx2's text may quote the proxy's password
 
 
-def _find_proxy(scheme: str, name: str, host: str) -> str | None:
-    if is_local_host(name):
-        return None
-    from urllib.request import getproxies, proxy_bypass  # lazy: slow to import, and most nodes are local
-
-    proxies = {kind: trim_variable(value) for kind, value in getproxies().items()}
-    general = proxies.get("all", "")
-    # all_proxy often names a SOCKS proxy for other programs, on a machine that also has a direct route.
-    proxy = proxies.get(scheme) or (None if general.lower().startswith("socks") else general)
-    port = urlsplit(f"//{host}").port or _DEFAULT_PORTS[scheme]
-    if not proxy or proxy_bypass(name) or proxy_bypass(host) or _is_listed(name, port, proxies.get("no", "")):
-        return None
-    return proxy
+@contextmanager
+def open_unix_transport(address: str) -> Generator[httpx2.HTTPTransport]:
+    """Yield a transport to the socket at ``unix:PATH``. The client that gets it closes it."""
+    if not hasattr(socket, "AF_UNIX"):
+        raise OSError("this system has no Unix sockets")
+    with shorten_socket_path(address.removeprefix(UNIX_PREFIX)) as path:
+        yield httpx2.HTTPTransport(uds=path, verify=NO_TLS, limits=_LIMITS)
 
 
-def _is_listed(name: str, port: int, no_proxy: str) -> bool:
-    """Read what the standard library does not: ranges such as 10.0.0.0/8, wildcards, and other separators."""
-    for entry in re.findall(r"[^\s,;]+", no_proxy.lower()):
-        parts = _HOST_AND_PORT.fullmatch(entry)  # None for an IPv6 address or range without brackets
-        if parts is not None and int(parts["port"] or port) != port:
+def find_unusable_proxy() -> ProxySettingError | None:
+    """Return the error for a proxy variable that httpx2 rejects, if there is one."""
+    for scheme, address in getproxies().items():
+        if scheme not in ("http", "https", "all"):
             continue
-        item = entry if parts is None else parts["address"] or parts["name"] or ""
-        domain = item.lstrip("*.").removesuffix(".")
-        if item == "*" or f".{name.removesuffix('.')}".endswith(f".{domain}"):
-            return True
-        with suppress(ValueError):
-            if ip_address(name) in ip_network(item, strict=False):
-                return True
-    return False
+        try:
+            httpx2.HTTPTransport(proxy=address if "://" in address else f"http://{address}", verify=NO_TLS)
+        except _PROXY_ERRORS as error:
+            names = [name for name in os.environ if name.lower() == f"{scheme}_proxy"] or [f"{scheme}_proxy"]
+            if isinstance(error, ImportError):
+                step = f"install the Python package socksio, or unset {' '.join(names)}"
+                return ProxySettingError(f"{names[0]} names a SOCKS proxy", step)
+            step = "write http://[USER:PASSWORD@]HOST:PORT, without quotation marks and with a URL-encoded password, "
+            step += f"or unset {' '.join(names)}"
+            return ProxySettingError(f"{names[0]} is not the address of an HTTP proxy", step)
+    return None
+
+
+def find_proxy(url: httpx2.URL) -> str | None:
+    """Return the ``HOST:PORT`` of the proxy that the environment names for a URL. This serves only messages."""
+    proxies = getproxies()
+    proxy = proxies.get(url.scheme) or proxies.get("all")
+    if not proxy or proxy_bypass(url.netloc.decode()):
+        return None
+    return proxy.rpartition("://")[2].rpartition("@")[2].partition("/")[0]
 
 
 def is_local_host(host: str) -> bool:
@@ -141,33 +115,25 @@ def is_local_host(host: str) -> bool:
     return True
 
 
-def encode_login(login: str) -> str:
-    """Return the Basic authorization for a URL's ``USER:PASSWORD``."""
-    user, _, password = login.partition(":")
-    return "Basic " + b64encode(f"{unquote(user)}:{unquote(password)}".encode()).decode()
-
-
 def hide_login(url: str) -> str:
     """Return a URL for a message, with ``***`` in place of its login."""
     return _LOGIN_IN_URL.sub("***@", url, count=1)
 
 
 def load_authorities() -> ssl.SSLContext:
-    """Return a TLS context that trusts the system's authorities, certifi's, and those that the environment names.
+    """Return a TLS context that trusts the system's authorities, and those that the environment names.
 
+    httpx2 would trust only the latter, but one command may ask both a company's node and a public mirror.
     A file that cannot be loaded is skipped, because the server may not need it. ``find_unusable_authorities`` names it.
     """
-    context = ssl.create_default_context()  # also reads SSL_CERT_FILE and SSL_CERT_DIR
+    context = httpx2.create_ssl_context(trust_env=False)
     # Python's strict checks reject the authorities of many companies that other programs accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    context.set_alpn_protocols(["http/1.1"])
-    files = {os.environ.get(name) for name in AUTHORITY_VARIABLES}
-    with suppress(ImportError):  # Python from python.org has no system authorities on macOS
-        files.add(import_module("certifi").where())
-    for file in files - {ssl.get_default_verify_paths().cafile}:
-        if file:
-            with suppress(OSError):
-                _add_authorities(context, file)
+    paths = {os.environ.get(name, "") for name in AUTHORITY_VARIABLES}
+    paths.update(os.environ.get("SSL_CERT_DIR", "").split(os.pathsep))
+    for path in paths - {""}:
+        with suppress(OSError):
+            _add_authorities(context, path)
     return context
 
 

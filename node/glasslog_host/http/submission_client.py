@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import logging
-import random
 import re
 import time
 from abc import ABC, abstractmethod
@@ -29,13 +28,13 @@ from glasslog_host.http.client_errors import (
     describe_forgotten,
     is_interruption,
 )
+from glasslog_host.http.retries import keep_trying
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
     from glasslog_host.http.http_messages import HttpResponse
 
 OUTAGE_SECONDS = 60.0  # how long a client continues without an answer from a node that may have its submission
-RETRY_AFTER_SECONDS_MAX = 60.0  # a longer Retry-After is not waited for; the slowest rate limit is one per minute
 RESPONSE_BYTES_MAX = 256 << 20
 _JSON_BYTES_MAX = 16 << 20
 POLL_SECONDS = 30
@@ -43,9 +42,6 @@ _FIRST_POLL_SECONDS = 2  # doubles, so that a wait for the byte budget is report
 _ANNOUNCED_SECONDS_MIN = 3  # a shorter wait for the budget is not worth a message
 _STALLED_SECONDS = 5  # after this long a wait, the node is asked what blocks it
 _POLL_MARGIN_SECONDS = 10  # for the response to arrive after the node has stopped waiting
-_PAUSE_SECONDS = 0.1  # after a first failure; doubles
-_PAUSE_SECONDS_MAX = 3.0
-_JITTER_SECONDS = 0.1  # so that clients that failed together do not retry together
 _NODES_OWN_KEY = re.compile("[0-9a-f]{32}")
 
 type Progress = Mapping[str, Any]
@@ -98,8 +94,9 @@ class SubmissionClient(ABC):
         sent = {**self._headers, **(headers or {})}
         return keep_trying(
             lambda _failures: self._request_once(path, body, sent, silence),
+            ClientError,
             self._find_patience,
-            self._sleep,
+            sleep=self._sleep,
             since=time.monotonic(),
         )
 
@@ -196,7 +193,7 @@ class SubmissionClient(ABC):
 
         began = time.monotonic()
         try:
-            state = keep_trying(ask, find_patience, self._sleep)
+            state = keep_trying(ask, ClientError, find_patience, sleep=self._sleep)
         except ClientError as error:
             if is_interruption(error):
                 accepted = f"the node accepted submission {key}, but has not confirmed that it is published"
@@ -260,37 +257,6 @@ class SubmissionClient(ABC):
         if state is None:
             raise describe_forgotten(key)
         return state
-
-
-def keep_trying[T](
-    attempt: Callable[[int], T],
-    find_patience: Callable[[ClientError], float],
-    sleep: Callable[[float], None] | None = None,
-    since: float | None = None,
-) -> T:
-    """Call ``attempt`` with the number of failures so far, with growing pauses, until it succeeds.
-
-    An error is raised once the seconds that ``find_patience`` gives for it have passed. They count from the monotonic
-    time ``since``, which defaults to the first failure.
-    """
-    failures = 0
-    backoff = _PAUSE_SECONDS
-    paused = 0.0  # counted beside the clock, because a replacement for ``sleep`` may return at once
-    while True:
-        try:
-            return attempt(failures)
-        except ClientError as error:
-            if since is None:
-                since = time.monotonic()
-            if max(paused, time.monotonic() - since) >= find_patience(error):
-                raise
-            pause = backoff + random.uniform(0, _JITTER_SECONDS)  # noqa: S311 - no secret
-            if error.retry_after <= RETRY_AFTER_SECONDS_MAX:
-                pause = max(pause, error.retry_after)
-        (sleep or time.sleep)(pause)
-        failures += 1
-        paused += pause
-        backoff = min(2 * backoff, _PAUSE_SECONDS_MAX)
 
 
 def _read_object(response: HttpResponse) -> dict[str, Any] | None:

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping
 from contextlib import ExitStack, closing, contextmanager
-from typing import TYPE_CHECKING
+
+lazy import httpx2
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.admin_socket import prefers_admin_socket, shorten_socket_path
 from glasslog_host.http.client_errors import QUEUE_FULL, ClientError
-from glasslog_host.http.http_client import ConnectionPool
-from glasslog_host.http.http_messages import HttpResponse, NoResponseError
-from glasslog_host.http.http_routes import check_address, hide_login
+from glasslog_host.http.retries import RETRY_AFTER_SECONDS_MAX
 from glasslog_host.http.submission_client import (
     OUTAGE_SECONDS,
     RESPONSE_BYTES_MAX,
-    RETRY_AFTER_SECONDS_MAX,
     SubmissionClient,
     has_nodes_own_key,
 )
@@ -24,11 +22,9 @@ from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
 from glasslog_lab.spool import Waiting
 from glasslog_lab.submission.node_address import NodeAddress
-
-if TYPE_CHECKING:
-    import httpx
-
-    from glasslog_lab.submission.httpx_transport import TransportSender
+lazy from glasslog_host.http.http_client import ConnectionPool
+lazy from glasslog_host.http.http_messages import HttpResponse, NoResponseError
+lazy from glasslog_host.http.http_routes import check_address, hide_login
 
 
 class NodeConnection(SubmissionClient):
@@ -40,7 +36,7 @@ class NodeConnection(SubmissionClient):
         self,
         address: NodeAddress,
         patience: float,
-        transport: httpx.BaseTransport | None,
+        transport: httpx2.BaseTransport | None,
         sleep: Callable[[float], None] | None,
     ) -> None:
         outage_seconds = max(patience, OUTAGE_SECONDS) if patience else 0.0
@@ -54,7 +50,10 @@ class NodeConnection(SubmissionClient):
         except ValueError as error:
             fact = f"{hide_login(address.url)} is not a valid address: {error}"
             raise OperatingError("CLIENT-03", fact, "give http://HOST:PORT") from error
-        self._http = _open_sender(address.url, transport)
+        if not isinstance(transport, httpx2.BaseTransport | None):
+            fact = f"the transport is a {type(transport).__module__}.{type(transport).__name__}"
+            raise OperatingError("CLIENT-03", fact, "give a transport of httpx2, which has the same interface as httpx")
+        self._http = ConnectionPool(address.url, transport=transport)
 
     @property
     def location(self) -> str:
@@ -132,14 +131,6 @@ class NodeConnection(SubmissionClient):
     def fetch(self, path: str) -> bytes:
         """Return the raw response body."""
         return self.request(path).body
-
-
-def _open_sender(url: str, transport: httpx.BaseTransport | None) -> ConnectionPool | TransportSender:
-    if transport is None:
-        return ConnectionPool(url)
-    from glasslog_lab.submission.httpx_transport import TransportSender
-
-    return TransportSender(url, transport)
 
 
 def unexpected_response(name: str, status: int) -> ClientError:

@@ -13,7 +13,7 @@ from datetime import date
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-import httpx
+import httpx2
 import structlog
 import trio
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
@@ -141,7 +141,7 @@ class ClientLimits:
 
 
 def public_relay_routes(
-    checks: RelayChecks | None, origin: str, config: NodeConfig, node: httpx.AsyncClient, audit: AuditLog
+    checks: RelayChecks | None, origin: str, config: NodeConfig, node: httpx2.AsyncClient, audit: AuditLog
 ) -> list[Route]:
     """Return the public process's routes. Only a new request that passes every check is forwarded to ``node``."""
     limits, wait_seconds_max = ClientLimits(config.http.trusted_proxies), config.http.wait_timeout_ms_max / 1000
@@ -167,7 +167,7 @@ def public_relay_routes(
 class _NodeForecasts:
     """Asks the node how long a submission must wait for the byte budget, which the store does not say."""
 
-    def __init__(self, node: httpx.AsyncClient, checks: RelayChecks | None) -> None:
+    def __init__(self, node: httpx2.AsyncClient, checks: RelayChecks | None) -> None:
         self._node = node
         self._checks = checks
         self._asked_at = -math.inf
@@ -177,7 +177,7 @@ class _NodeForecasts:
         if state.stage is not Stage.SPOOLED or trio.current_time() < self._asked_at + _FORECAST_SECONDS:
             return state
         self._asked_at = trio.current_time()
-        with suppress(httpx.HTTPError, ValueError, RequestError):
+        with suppress(httpx2.HTTPError, ValueError, RequestError):
             if _require(self._checks).read_terms()[1].version >= BUDGETS_FROM:
                 answer = await self._node.get(f"{PATH}/submissions/{state.submission}", timeout=2)
                 return replace(state, budget_wait_seconds=answer.json().get("budget_wait_seconds", 0))
@@ -378,7 +378,7 @@ def _acknowledge(receipt: Acknowledgement) -> Response:
 
 
 async def _forward(
-    node: httpx.AsyncClient, token_file: Path, request: RelayRequest, peer: dict[str, object]
+    node: httpx2.AsyncClient, token_file: Path, request: RelayRequest, peer: dict[str, object]
 ) -> Response:
     """Send a checked request to the node, and return its answer."""
     try:
@@ -394,7 +394,7 @@ async def _forward(
         if answer.status_code == 202:
             return _acknowledge(Acknowledgement(value["submission"], value["count"], value["repeated"]))
         code, fact, step = value["code"], value["fact"], value["next"]
-    except (httpx.HTTPError, OperatingError, ValueError, KeyError) as error:
+    except (httpx2.HTTPError, OperatingError, ValueError, KeyError) as error:
         structlog.get_logger("relay").warning("the node did not answer", reason=str(error) or type(error).__name__)
         raise RequestError("RELAY-02", "the sponsor's node did not answer", status=503) from error
     if code == "HTTP-02" or code.startswith("ACCESS-"):  # not the publisher's fault

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 
-import httpx
+import httpx2
 import trio
 
 from glasslog.errors import ProtocolError
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.receipt_keys import ReceiptKey, decode_key_set
 from glasslog_host.errors import RequestError
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_node.scitt.receipt_service import Registration, TransparencyService
 from glasslog_store.finalized_log_reader import Ledger
@@ -58,7 +58,7 @@ class _RequestQueue[K, V]:
 class RelayedService(TransparencyService):
     """A transparency service that reads the store directly and asks the node for signatures, keys and lookups."""
 
-    def __init__(self, log: Ledger, client: httpx.AsyncClient) -> None:
+    def __init__(self, log: Ledger, client: httpx2.AsyncClient) -> None:
         self._log = log
         self._client = client
         self._digests = _RequestQueue[bytes, int]()
@@ -117,7 +117,7 @@ class RelayedService(TransparencyService):
         fetched_at, keys = self._keys.kept.get(None, (float("-inf"), ()))
         return keys if trio.current_time() - fetched_at < KEYS_SECONDS else None
 
-    async def _ask(self, path: str) -> httpx.Response:
+    async def _ask(self, path: str) -> httpx2.Response:
         """Send a GET to the node and return its response, which is 200, 404, 410, or 204 or 302 for a pending entry.
 
         Raises:
@@ -125,7 +125,7 @@ class RelayedService(TransparencyService):
         """
         try:
             response = await self._client.get(path)
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise _unusable(str(error) or type(error).__name__) from error
         if response.status_code == 501:
             step = "ask another validator"
@@ -135,7 +135,7 @@ class RelayedService(TransparencyService):
         return response
 
 
-def _read(response: httpx.Response) -> CoseReceipt:
+def _read(response: httpx2.Response) -> CoseReceipt:
     try:
         return CoseReceipt.parse(response.content)
     except ProtocolError as error:
@@ -154,10 +154,10 @@ async def relay_to(log: Ledger, bind: str) -> AsyncGenerator[RelayedService]:
         yield RelayedService(log, client)
 
 
-def connect_to_node(bind: str) -> httpx.AsyncClient:
+def connect_to_node(bind: str) -> httpx2.AsyncClient:
     """Return an HTTP client for the node whose ``http.bind`` is ``bind``."""
     if bind.startswith(UNIX_PREFIX):
-        transport, base = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS), "http://node"
+        transport, base = httpx2.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS), "http://node"
     else:
-        transport, base = httpx.AsyncHTTPTransport(verify=NO_TLS), f"http://{bind}"
-    return httpx.AsyncClient(base_url=base, transport=transport, timeout=5.0, trust_env=False)
+        transport, base = httpx2.AsyncHTTPTransport(verify=NO_TLS), f"http://{bind}"
+    return httpx2.AsyncClient(base_url=base, transport=transport, timeout=5.0, trust_env=False)

@@ -1,6 +1,6 @@
 """A minimal HTTP client for the load generator, so that the benchmark measures the nodes and not the client.
 
-httpx takes milliseconds per request, and more for each waiting connection. With all CPUs busy, requests would then
+httpx2 takes milliseconds per request, and more for each waiting connection. With all CPUs busy, requests would then
 queue in the generator. This client reads only responses that state their length.
 """
 

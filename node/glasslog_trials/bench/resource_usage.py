@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import httpx
+import httpx2
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
@@ -104,9 +104,9 @@ async def _sent_bytes(node: TestnetNode) -> float:
     return float(found[1])
 
 
-async def _ask(node: TestnetNode, path: str) -> httpx.Response:
+async def _ask(node: TestnetNode, path: str) -> httpx2.Response:
     async with open_client(node.config, timeout=_ANSWER_SECONDS) as client:
         try:
             return (await client.get(path)).raise_for_status()
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise OperatingError("BENCH-02", f"{node.name} did not answer {path}", "read its node.log") from error

@@ -54,14 +54,15 @@ def test_every_request_is_repeated_and_each_wait_is_announced(hub, stage, caplog
     limits = [Reply(429, headers={"RateLimit": '"api";r=0;t=3'}), Reply(429, headers={"Retry-After": "6"})]
     hub.troubles[stage] = [Reply(500), Reply(HANG_UP), *limits, Reply(429, headers={"RateLimit": '"api";r=9;t=200'})]
     assert (resolve(URL).path / "config.json").read_bytes() == b"{}"
-    assert hub.pauses == [1, 2, 4, 7, 8]
-    assert len(caplog.records) == len(hub.pauses)
+    assert (len(hub.pauses), [pause for pause in hub.pauses if pause > 2]) == (5, [4, 7])
+    announced = [record.getMessage().rpartition("Trying again ")[2] for record in caplog.records]
+    assert announced == ["for 23 s.", "in 4 s.", "in 7 s."]
 
 
 @pytest.mark.parametrize("stage", STAGES)
 def test_a_silent_hub_is_given_up_after_the_configured_timeout(hub, stage):
     hub.patch.setattr(constants, "HF_HUB_ETAG_TIMEOUT", SHORT_SECONDS)
-    hub.patch.setattr("glasslog_artifacts.hub.hub_requests._PAUSES_SECONDS", [1])
+    hub.patch.setattr("glasslog_artifacts.hub.hub_requests._PATIENCE_SECONDS", SHORT_SECONDS)
     hub.troubles[stage] = [Reply(SILENCE)] * 2
     error = fail()
     assert (error.code, "HF_HUB_ETAG_TIMEOUT" in error.next_step, hub.troubles[stage]) == ("LOCATION-04", True, [])
@@ -76,8 +77,11 @@ def test_a_slow_hub_gets_one_longer_timeout(hub):
     for name in ("HF_HUB_ETAG_TIMEOUT", "DEFAULT_ETAG_TIMEOUT"):
         hub.patch.setattr(constants, name, SHORT_SECONDS / 2)
     hub.patch.setattr("glasslog_artifacts.hub.hub_requests._SECOND_TIMEOUT_SECONDS", SHORT_SECONDS)
+    hub.patch.setattr("glasslog_artifacts.hub.hub_requests._PATIENCE_SECONDS", SHORT_SECONDS)
     hub.troubles["/"] = [Reply(SILENCE)] * 3
-    assert (fail().failure, hub.pauses) == (Failure.NO_ANSWER, [1])
+    error = fail()
+    assert (error.failure, len(hub.pauses)) == (Failure.NO_ANSWER, 1)
+    assert error.__cause__.request.extensions["timeout"]["read"] == SHORT_SECONDS
 
 
 @pytest.mark.parametrize("stage", STAGES)
@@ -88,11 +92,14 @@ def test_a_long_rate_limit_is_an_error_that_says_how_long(hub, stage):
 
 
 def test_an_outage_is_waited_for_only_once(hub):
-    hub.troubles["/"] = [Reply(503)] * 7
-    assert [fail().failure, fail().failure] == [Failure.SERVER] * 2
-    hub.troubles["/tree/"] = [Reply(503)]
+    hub.troubles["/"] = [Reply(503)] * 99
+    assert fail().failure == Failure.SERVER
+    assert sum(hub.pauses) > 10
+    hub.pauses.clear()
+    assert (fail().failure, hub.pauses) == (Failure.SERVER, [])
+    hub.troubles = {"/tree/": [Reply(503)]}
     resolve(URL)
-    assert hub.pauses == [1, 2, 4, 8, 8, 1]
+    assert len(hub.pauses) == 1
 
 
 def test_the_programs_own_requests_are_left_alone(hub):
@@ -137,7 +144,7 @@ def test_a_proxy_that_wants_a_login_is_named(hub, set_variables, scheme):
 @pytest.mark.parametrize("name", ["all_proxy", "HTTPS_PROXY"])
 def test_a_socks_proxy_is_named(hub, set_variables, name):
     set_variables(**{name: constants.ENDPOINT.replace("http", "socks")})
-    assert fail().next_step == f"unset {name}"
+    assert fail().next_step.endswith(f"unset {name}")
 
 
 def test_a_certificate_or_an_unusable_file_of_authorities_is_named(hub, set_variables, tmp_path):

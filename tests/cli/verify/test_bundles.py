@@ -118,7 +118,7 @@ def test_verifying_needs_the_base_package_only(files: tuple[Path, Path]) -> None
     """Where none of the extras can be imported, nor LMDB, a bundle still verifies. (Typer itself needs pydantic.)"""
     script = (
         "import sys\n"
-        "for name in ('trio', 'libp2p', 'lmdb', 'starlette', 'hypercorn', 'httpx', 'structlog', 'psutil',"
+        "for name in ('trio', 'libp2p', 'lmdb', 'starlette', 'hypercorn', 'httpx2', 'structlog', 'psutil',"
         " 'prometheus_client', 'blake3'): sys.modules[name] = None\n"
         "from glasslog_cli.__main__ import run\n"
         "raise SystemExit(run(sys.argv[1:]))\n"

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog_cli.node import tokens
 from glasslog_cli.node.client import connect_admin, connect_to_submit
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
@@ -49,15 +49,15 @@ def make_statement(kind: str = "urn:example:test", name: str = "x") -> Any:
     return {"_type": "https://in-toto.io/Statement/v1", "subject": subject, "predicateType": kind}
 
 
-def post(node: testnets.TestnetNode, token: Path, path: str = "/v1/submissions", **fields: str) -> httpx.Response:
+def post(node: testnets.TestnetNode, token: Path, path: str = "/v1/submissions", **fields: str) -> httpx2.Response:
     headers = {"authorization": f"Bearer {token.read_text().strip()}"}
     url = f"http://{node.config.http.bind}{path}?as_is=true"
-    return httpx.post(
+    return httpx2.post(
         url, json=make_statement(**fields), headers=headers, trust_env=False, verify=NO_TLS, timeout=PATIENCE
     )
 
 
-def outcome(response: httpx.Response) -> tuple[int, str | None]:
+def outcome(response: httpx2.Response) -> tuple[int, str | None]:
     return response.status_code, response.json().get("code")
 
 

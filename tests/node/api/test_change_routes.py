@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-import httpx
+import httpx2
 import trio
 from starlette.applications import Starlette
 from starlette.routing import Route
@@ -31,7 +31,7 @@ def test_long_closing_passes_the_smallest_body_limit_and_survives_a_restart(tmp_
     app = Starlette(routes=change_routes(service, SimpleNamespace(route=open_route), BodyLimits(1 << 16, 60)))
 
     async def post():
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://node") as client:
+        async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app), base_url="http://node") as client:
             return await client.post("/v1/epoch/change", content=file.encode())
 
     assert trio.run(post).status_code == 200

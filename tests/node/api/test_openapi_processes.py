@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 from jsonschema import Draft202012Validator
 
@@ -28,7 +28,7 @@ from glasslog.scitt.receipt_keys import decode_key_set
 from glasslog_cli.__main__ import run
 from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_host.http.admin_socket import shorten_socket_path
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.keys.key_files import read_token
 from glasslog_node.api.openapi import load_description
 from glasslog_node.config import SCOPES
@@ -71,15 +71,15 @@ class Api:
 
     network: testnets.Testnet
     urls: dict[str, str]
-    client: httpx.Client
-    admin: httpx.Client
+    client: httpx2.Client
+    admin: httpx2.Client
     succeeded: set[str] = field(default_factory=set)
     description: dict[str, Any] = field(default_factory=lambda: close_objects(load_description()))
 
     def fetch_description(self, listener: str) -> dict[str, Any]:
         return close_objects(self.client.get(f"{self.urls[listener]}/openapi.json").raise_for_status().json())
 
-    def call(self, label: str, listener: str = "private", values: Any = None, **options: Any) -> httpx.Response:
+    def call(self, label: str, listener: str = "private", values: Any = None, **options: Any) -> httpx2.Response:
         method, path = label.format_map(values or {}).split()
         client = self.admin if path.startswith(("/v1/epoch", "/v1/publishers")) else self.client
         response = client.request(method, self.urls[listener] + path, **options)
@@ -120,10 +120,10 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
         command = [*COMMAND, "node", "serve-public", "--node", str(node.config_path)]
         with (
             subprocess.Popen(command) as process,
-            httpx.Client(headers=headers, timeout=PATIENCE, verify=NO_TLS, trust_env=False) as client,
+            httpx2.Client(headers=headers, timeout=PATIENCE, verify=NO_TLS, trust_env=False) as client,
             shorten_socket_path(node.config.http.admin_bind.removeprefix("unix:")) as socket,
-            httpx.Client(
-                transport=httpx.HTTPTransport(uds=socket, verify=NO_TLS), headers=headers, timeout=PATIENCE
+            httpx2.Client(
+                transport=httpx2.HTTPTransport(uds=socket, verify=NO_TLS), headers=headers, timeout=PATIENCE
             ) as admin,
         ):
             try:
@@ -138,7 +138,7 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
 def is_listening(api: Api) -> bool:
     try:
         return api.call("GET /health", "public").is_success
-    except httpx.ConnectError:
+    except httpx2.ConnectError:
         return False
 
 

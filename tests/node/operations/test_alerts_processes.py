@@ -9,12 +9,12 @@ import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 import yaml
 
 from glasslog_cli.node.client import connect_admin
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from node.operations.test_online_change_processes import network
 from support.command_line import COMMAND
 from support.consortium import SteadyLoad, succeed
@@ -64,11 +64,11 @@ def query(network):
 
     def ask(expression):
         time.sleep(0.3)
-        response = httpx.get(f"http://{address}/api/v1/query", params={"query": expression}, verify=NO_TLS)
+        response = httpx2.get(f"http://{address}/api/v1/query", params={"query": expression}, verify=NO_TLS)
         return [series["metric"] for series in response.raise_for_status().json()["data"]["result"]]
 
     def scrapes_all():
-        with suppress(httpx.HTTPError):
+        with suppress(httpx2.HTTPError):
             return len(ask("up == 1")) == len(targets)
         return False
 

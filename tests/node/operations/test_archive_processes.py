@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 import trio
 
@@ -58,7 +58,7 @@ async def publish(node: testnets.TestnetNode, number: int, count: int) -> str:
     return answer.headers["location"]
 
 
-async def get(node: testnets.TestnetNode, path: str) -> httpx.Response:
+async def get(node: testnets.TestnetNode, path: str) -> httpx2.Response:
     async with open_client(node.config, timeout=PATIENCE) as client:
         return await client.get(path)
 

@@ -11,12 +11,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_host.files.reconfiguration_file import load_change
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.keys.key_files import read_token
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
@@ -153,7 +153,7 @@ def submit(lab: testnets.TestnetNode) -> str:
     """Submit a statement, which waits in the spool while the log rests."""
     headers = {"authorization": f"Bearer {read_token(lab.config.token_path)}", "content-type": "application/json"}
     url = f"http://{lab.config.http.bind}/v1/submissions"
-    answer = httpx.post(url, content=STATEMENT, headers=headers, timeout=PATIENCE)
+    answer = httpx2.post(url, content=STATEMENT, headers=headers, timeout=PATIENCE)
     assert answer.status_code == 202
     return str(answer.json()["submission"])
 
@@ -162,5 +162,5 @@ def is_published(lab: testnets.TestnetNode, submission: str) -> bool:
     return bool(ask(lab, f"/v1/submissions/{submission}").json()["state"] == "published")
 
 
-def ask(node: testnets.TestnetNode, path: str) -> httpx.Response:
-    return httpx.get(f"http://{node.config.http.bind}{path}", verify=NO_TLS, timeout=PATIENCE)
+def ask(node: testnets.TestnetNode, path: str) -> httpx2.Response:
+    return httpx2.get(f"http://{node.config.http.bind}{path}", verify=NO_TLS, timeout=PATIENCE)

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog_trials import testnet as testnets
@@ -43,14 +43,14 @@ STATEMENT = {
 }
 
 
-def has_started(client: httpx.Client) -> bool:
+def has_started(client: httpx2.Client) -> bool:
     """Return whether the node runs in epoch 2, which a new log enters at once. Entering it needs the disk."""
-    with suppress(httpx.TransportError):
+    with suppress(httpx2.TransportError):
         return client.get("/v1/status").json().get("epoch") == 2
     return False
 
 
-def list_causes(client: httpx.Client) -> list[str]:
+def list_causes(client: httpx2.Client) -> list[str]:
     return [cause["code"] for cause in client.get("/ready").json()["causes"]]
 
 
@@ -61,7 +61,7 @@ def test_node_reports_a_hung_sync_and_recovers_when_it_returns(tmp_path: Path) -
     with (
         lock_path.open("w") as lock,
         subprocess.Popen([sys.executable, "-c", NODE_WITH_BLOCKING_SYNC, lock_path, "node", "run", *config]) as process,
-        httpx.Client(
+        httpx2.Client(
             base_url=f"http://{node.config.http.bind}", headers=headers, timeout=PATIENCE, trust_env=False
         ) as client,
         ThreadPoolExecutor(1) as pool,

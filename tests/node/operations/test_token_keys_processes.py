@@ -9,7 +9,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import httpx
+import httpx2
 import psutil
 import pytest
 
@@ -169,7 +169,7 @@ def test_a_validator_moves_to_a_token_under_load_and_outlasts_its_failures(tmp_p
 
         def wait_for_cause(code):
             wait_until(lambda: code in json.dumps(network.status(mover)["causes"]), lambda: network.status(mover))
-            ready = httpx.get(f"{network.url(mover)}/ready")
+            ready = httpx2.get(f"{network.url(mover)}/ready")
             assert (ready.status_code, "this validator cannot cosign" in ready.text) == (503, True)
 
         def wait_for_more(field):

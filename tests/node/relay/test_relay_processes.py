@@ -6,7 +6,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.encoding.statement import encode_statement
@@ -47,11 +47,11 @@ class Network:
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     def get(self, path):
-        return httpx.get(f"http://{self.sponsor.config.http.public_bind}{path}", timeout=PATIENCE)
+        return httpx2.get(f"http://{self.sponsor.config.http.public_bind}{path}", timeout=PATIENCE)
 
     def relay(self, *statements):
         body = b"".join(map(encode_statement, statements))
-        return httpx.post(
+        return httpx2.post(
             f"http://{self.sponsor.config.http.public_bind}/v1/relay", content=body, headers=CBOR, timeout=PATIENCE
         )
 
@@ -71,8 +71,8 @@ class Network:
 
 def answers(address, path):
     try:
-        return httpx.get(f"http://{address}{path}").status_code == 200
-    except httpx.HTTPError:
+        return httpx2.get(f"http://{address}{path}").status_code == 200
+    except httpx2.HTTPError:
         return False
 
 
@@ -119,7 +119,7 @@ def test_a_sponsor_admits_relays_suspends_and_audits(network):
     assert {json.loads(line)["token"] for line in path.read_text().splitlines()} == {"serve-public"}
     denials = network.sponsor.config.audit_folder / "public/denials.jsonl"
     wait_until(lambda: denials.exists() and denials.read_text().count(acme.name) == 2)
-    metrics = httpx.get(f"http://{network.sponsor.config.http.bind}/metrics", timeout=PATIENCE).text
+    metrics = httpx2.get(f"http://{network.sponsor.config.http.bind}/metrics", timeout=PATIENCE).text
     assert 'glasslog_relayed_entries_total{kind="envelope"} 3.0' in metrics
 
 

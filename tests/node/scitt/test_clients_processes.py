@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.scitt.receipt import CoseReceipt
@@ -73,7 +73,7 @@ def test_statement_of_pycose_gets_receipts_that_scitt_cose_and_cwt_accept(
     judges = find_judges(pytestconfig)
     statement = make_statement(judges)
     taker = shared_network.validators[1]
-    with httpx.Client(base_url=address(taker), timeout=PATIENCE) as client:
+    with httpx2.Client(base_url=address(taker), timeout=PATIENCE) as client:
         headers = {"content-type": COSE, "authorization": f"Bearer {token(taker)}", "prefer": "wait=60"}
         posted = client.post("/entries", content=statement, headers=headers)
         assert (posted.status_code, posted.headers["content-type"]) == (201, COSE), posted.content
@@ -120,7 +120,7 @@ def test_pyscitt_submits_and_gets_its_statement_back_with_a_receipt(
         assert done.stdout.startswith("Registered "), done.stdout
         transparent = TransparentStatement.parse(output.read_bytes())
         assert transparent.leaf == (tmp_path / "s.cose").read_bytes()
-        with httpx.Client(base_url=address(node), timeout=PATIENCE) as client:
+        with httpx2.Client(base_url=address(node), timeout=PATIENCE) as client:
             (key,) = decode_key_set(client.get("/.well-known/scitt-keys").content)
         CoseReceipt.parse(transparent.receipts[0]).verify_inclusion(transparent.leaf, key)
 
@@ -128,15 +128,15 @@ def test_pyscitt_submits_and_gets_its_statement_back_with_a_receipt(
 def test_public_s_process_gives_receipts_with_the_help_of_its_node(network: testnets.Testnet) -> None:
     """E8, as processes."""
     node, leaf = network.validators[0], signed_statement(b"for the public")
-    with httpx.Client(base_url=address(node), timeout=PATIENCE) as client:
+    with httpx2.Client(base_url=address(node), timeout=PATIENCE) as client:
         headers = {"content-type": COSE, "authorization": f"Bearer {token(node)}", "prefer": "wait=60"}
         assert client.post("/entries", content=leaf, headers=headers).status_code == 201
     process = subprocess.Popen([*COMMAND, "node", "serve-public", "--node", str(node.config_path)])
     try:
         socket = network.folder / "public"
         wait_until(socket.exists)
-        with httpx.Client(
-            transport=httpx.HTTPTransport(uds=str(socket)), base_url="http://node", timeout=PATIENCE
+        with httpx2.Client(
+            transport=httpx2.HTTPTransport(uds=str(socket)), base_url="http://node", timeout=PATIENCE
         ) as client:
             receipt = CoseReceipt.parse(client.get(f"/entries/{sha256(leaf).hexdigest()}").content)
             receipt.verify_inclusion(leaf, parse_keyring(network.receipt_keys_path.read_bytes())[node.name][0])

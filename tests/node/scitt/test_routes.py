@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 import trio
 
@@ -34,7 +34,7 @@ def office(tmp_path: Path) -> Iterator[Office]:
     made.close()
 
 
-def read_receipt(response: httpx.Response, leaf: bytes, status: int = 200) -> CoseReceipt:
+def read_receipt(response: httpx2.Response, leaf: bytes, status: int = 200) -> CoseReceipt:
     """Return the receipt in an answer, once it proves the leaf under the node's key."""
     assert (response.status_code, response.headers["content-type"]) == (status, COSE), response.content
     receipt = CoseReceipt.parse(response.content)
@@ -112,7 +112,7 @@ def test_client_that_prefers_to_wait_gets_its_receipt_at_once(office: Office) ->
     leaf = signed_statement()
 
     async def work(scitt: Scitt) -> None:
-        answers: list[httpx.Response] = []
+        answers: list[httpx2.Response] = []
 
         async def post() -> None:
             answers.append(await scitt.post(leaf, prefer=f"respond-async, wait={PATIENCE:.0f}"))
@@ -308,7 +308,7 @@ def test_public_s_process_asks_the_node_once_for_a_checkpoint(office: Office, mo
     asked: list[str] = []
     ask = receipt_signing_proxy.RelayedService._ask
 
-    async def counted(self: receipt_signing_proxy.RelayedService, path: str) -> httpx.Response:
+    async def counted(self: receipt_signing_proxy.RelayedService, path: str) -> httpx2.Response:
         asked.append(path)
         return await ask(self, path)
 
@@ -354,7 +354,7 @@ def test_flood_of_questions_is_refused_and_the_newest_receipt_still_served(
 def test_public_s_process_says_so_when_the_node_is_gone(office: Office) -> None:
     async def work(scitt: Scitt) -> None:
         office.publish()
-        scitt.relay._client = httpx.AsyncClient(base_url="http://127.0.0.1:1")
+        scitt.relay._client = httpx2.AsyncClient(base_url="http://127.0.0.1:1")
         assert problem_of(await scitt.public.get("/entries/0")) == (503, "SCITT-06")
         assert (await scitt.public.get("/v1/entries/0")).status_code == 200
 

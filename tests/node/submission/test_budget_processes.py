@@ -9,7 +9,7 @@ import subprocess
 import time
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 import glasslog
@@ -17,7 +17,7 @@ from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_reader.light import LightClient
 from glasslog_trials.testnet import new_testnet
@@ -126,7 +126,7 @@ def test_withdrawals_pass_the_bulk_of_a_spent_budget_and_all_of_it_is_logged_onc
 
     def prove(receipt, position):
         url = f"{network.url(lab)}/v1/submissions/{receipt.submission}/bundles/{position}"
-        return verifier.verify(httpx.get(url, verify=NO_TLS).content)
+        return verifier.verify(httpx2.get(url, verify=NO_TLS).content)
 
     target, passed = (prove(receipts[-1], len(receipts[-1].ids) - back) for back in (1, 2))
     beside, withdrawal = (prove(mixed, position) for position in (0, 1))

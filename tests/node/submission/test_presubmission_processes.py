@@ -9,7 +9,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.encoding.statement import Statement, encode_statement, to_json
@@ -100,7 +100,7 @@ def catch(work: Callable[[], object]) -> str:
 def post(node: testnets.TestnetNode, path: str, media_type: str, body: bytes, as_is: bool) -> str:
     headers = {"authorization": f"Bearer {read_token(node.config.token_path)}", "content-type": media_type}
     url = f"http://{node.config.http.bind}{path}{'?as_is=true' if as_is else ''}"
-    answer = httpx.post(url, content=body, headers=headers, timeout=PATIENCE, trust_env=False)
+    answer = httpx2.post(url, content=body, headers=headers, timeout=PATIENCE, trust_env=False)
     assert answer.status_code == ((303 if path == "/entries" else 202) if as_is else 422), answer.content
     return answer.content.decode("utf-8", "replace")
 
@@ -173,7 +173,7 @@ def send_waived(network: testnets.Testnet, way: str, folder: Path, statement: St
     node = lab if way == "/v1/submissions" else network.validators[0]
     headers = {"authorization": f"Bearer {read_token(node.config.token_path)}", "content-type": "application/cose"}
     url, query = f"http://{node.config.http.bind}{way}", {"waive": waivers}
-    answer = httpx.post(url, params=query, content=sign(statement), headers=headers, timeout=PATIENCE, trust_env=False)
+    answer = httpx2.post(url, params=query, content=sign(statement), headers=headers, timeout=PATIENCE, trust_env=False)
     return answer.content.decode("utf-8", "replace")
 
 

@@ -4,12 +4,12 @@ import json
 from contextlib import contextmanager
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 import glasslog
 from glasslog_host.errors import OperatingError
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_node.config import load_config
 from node.operations.test_online_change_processes import network
@@ -74,7 +74,7 @@ def test_queue_that_0_6_left_stuck_continues_with_nothing_lost_or_doubled(stuck)
     status = network.status(lab)
     assert (status["spooled"], status["rejected"], status["oldest_submission_seconds"]) == (0, 1, 0)
     assert "SUBMIT-12" in succeed("node", "status", "--node", network.config(lab)).stdout
-    assert "\nglasslog_rejected_timestamp_seconds " in httpx.get(f"{network.url(lab)}/metrics", verify=NO_TLS).text
+    assert "\nglasslog_rejected_timestamp_seconds " in httpx2.get(f"{network.url(lab)}/metrics", verify=NO_TLS).text
 
     again = submit(network, "mixed", [1, 6_000, 1], "--wait")
     assert (again.returncode, again.stderr[:9]) == (2, "SUBMIT-12")

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from threading import Event
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.search_index.shards import SMALL
@@ -80,7 +80,7 @@ def test_every_verify_gets_a_verdict_behind_a_cache(tmp_path, exports):
         statuses[cache, len(sizes)] = done.returncode, done.returncode and done.stdout + done.stderr
 
     def read_size(cache):
-        return int(httpx.get(f"http://{address}/{cache}/checkpoint", timeout=PATIENCE).text.splitlines()[1])
+        return int(httpx2.get(f"http://{address}/{cache}/checkpoint", timeout=PATIENCE).text.splitlines()[1])
 
     configuration = CACHES.format(folder=tmp_path, address=address)
     with run_under_load(log) as submit, serve_by_nginx(site, tmp_path, configuration):

@@ -10,7 +10,7 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.crypto.tiles import entries_path, tile_path
@@ -34,7 +34,7 @@ SITE = {
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx2.Client]:
     if NGINX is None:
         pytest.skip("no nginx is installed")
     folder = tmp_path_factory.mktemp("nginx")
@@ -48,7 +48,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
     for name, data in log.files.items():
         (mirror / name).parent.mkdir(parents=True, exist_ok=True)
         (mirror / name).write_bytes(data)
-    with serve_by_nginx(mirror, folder) as url, httpx.Client(base_url=url, timeout=PATIENCE) as client:
+    with serve_by_nginx(mirror, folder) as url, httpx2.Client(base_url=url, timeout=PATIENCE) as client:
         yield client
 
 
@@ -83,14 +83,14 @@ def serve_by_nginx(mirror: Path, folder: Path, further: str = "") -> Generator[s
 
 def answers(url: str) -> bool:
     try:
-        httpx.get(url, timeout=PATIENCE)
-    except httpx.ConnectError:
+        httpx2.get(url, timeout=PATIENCE)
+    except httpx2.ConnectError:
         return False
     return True
 
 
 @pytest.mark.parametrize("name", ["checkpoint", "witnessed/checkpoint"])
-def test_checkpoint_is_asked_about_each_time(site: httpx.Client, name: str) -> None:
+def test_checkpoint_is_asked_about_each_time(site: httpx2.Client, name: str) -> None:
     answer = site.get(name)
     assert answer.headers["content-type"] == "text/plain; charset=utf-8"
     assert answer.headers["cache-control"] == "no-cache"
@@ -98,14 +98,14 @@ def test_checkpoint_is_asked_about_each_time(site: httpx.Client, name: str) -> N
 
 
 @pytest.mark.parametrize("name", [tile_path(0, 0), tile_path(0, 2, SIZE - 512), tile_path(1, 0, 2), entries_path(1)])
-def test_tiles_are_immutable_under_both_prefixes(site: httpx.Client, name: str) -> None:
+def test_tiles_are_immutable_under_both_prefixes(site: httpx2.Client, name: str) -> None:
     answer = site.get(name)
     assert answer.headers["content-type"] == "application/octet-stream"
     assert "immutable" in answer.headers["cache-control"]
     assert site.get(f"witnessed/{name}").content == answer.content
 
 
-def test_only_entry_bundles_are_compressed(site: httpx.Client) -> None:
+def test_only_entry_bundles_are_compressed(site: httpx2.Client) -> None:
     packed = site.get(entries_path(0), headers={"accept-encoding": "gzip"})
     plain = site.get(entries_path(0), headers={"accept-encoding": "identity"})
     assert (packed.headers["content-encoding"], packed.headers["vary"]) == ("gzip", "Accept-Encoding")
@@ -115,7 +115,7 @@ def test_only_entry_bundles_are_compressed(site: httpx.Client) -> None:
 
 
 @pytest.mark.parametrize("name", [*SITE, ""])
-def test_explorer_is_served_to_any_page_and_inside_none(site: httpx.Client, name: str) -> None:
+def test_explorer_is_served_to_any_page_and_inside_none(site: httpx2.Client, name: str) -> None:
     answer = site.get(name)
     assert answer.content == b"what is served" * 50
     assert (answer.headers["content-type"], answer.headers["cache-control"]) == SITE[name or "index.html"]
@@ -124,7 +124,7 @@ def test_explorer_is_served_to_any_page_and_inside_none(site: httpx.Client, name
 
 
 @pytest.mark.parametrize("name", ["tile/0/003", "witnessed/tile/0/003", "index/4096/1/0", "handover/2", "other"])
-def test_pages_may_read_that_a_file_is_missing_and_no_cache_keeps_that(site: httpx.Client, name: str) -> None:
+def test_pages_may_read_that_a_file_is_missing_and_no_cache_keeps_that(site: httpx2.Client, name: str) -> None:
     answer = site.get(name)
     assert answer.status_code == 404
     assert (answer.headers["access-control-allow-origin"], answer.headers["cache-control"]) == ("*", "no-store")
@@ -134,5 +134,5 @@ def test_pages_may_read_that_a_file_is_missing_and_no_cache_keeps_that(site: htt
     "name",
     [".mirror.lock", "tile/0/001.partial", "../nginx.conf", "index/", "index/4096/0/summary", "index/.unfinished/0"],
 )
-def test_nothing_else_is_served(site: httpx.Client, name: str) -> None:
+def test_nothing_else_is_served(site: httpx2.Client, name: str) -> None:
     assert site.get(name).status_code in (400, 403, 404)

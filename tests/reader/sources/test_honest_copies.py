@@ -14,7 +14,7 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.trust.policy import Policy
 from glasslog_cli.__main__ import run
-from glasslog_host.http import http_client
+from glasslog_host.http import http_client, retries
 from glasslog_reader.sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.command_line import run_cli
@@ -108,7 +108,7 @@ COPIES: dict[str, tuple[Script, int, str]] = {
 
 @pytest.fixture
 def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(retries, "PAUSE_SECONDS", 0.002)
     (tmp_path / "policy").write_bytes(grown()[2].format())
     return tmp_path / "policy"
 

@@ -15,7 +15,7 @@ from threading import Event, Lock
 import pytest
 
 from glasslog.crypto.tiles import entries_path
-from glasslog_host.http import http_client, http_prefetch
+from glasslog_host.http import http_prefetch
 from glasslog_host.http.http_client import ConnectionPool
 from glasslog_reader.sources import open_source
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
@@ -114,8 +114,7 @@ def test_connections_through_a_proxy_are_kept(mirror: Path, monkeypatch: pytest.
 
 
 @pytest.mark.extended
-def test_a_reader_adapts_to_a_limit_of_two_requests(mirror: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.2)
+def test_a_reader_adapts_to_a_limit_of_two_requests(mirror: Path) -> None:
     with serve(mirror, delay=0.02, limit=2) as seen:
         assert audit(seen.url, mirror) == audit(mirror, mirror)
     assert 0 < seen.refused <= BUNDLES

@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import median
 from time import time
 
-import httpx
+import httpx2
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
@@ -110,7 +110,7 @@ class History:
         async with open_client(node.config) as client:
             try:
                 answer = await client.get("/checkpoint")
-            except httpx.HTTPError:
+            except httpx2.HTTPError:
                 return
         if answer.status_code == 200:
             _, size, root, *_ = answer.text.split("\n")
@@ -120,7 +120,7 @@ class History:
         """What a node counted against its peers: honest ones are never to blame, whatever the wires do."""
         try:
             faults = await peer_faults(node)
-        except httpx.HTTPError:
+        except httpx2.HTTPError:
             return
         for peer, code in faults:
             self.accused[peer, code] += 1

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import trio
 
 from glasslog.crypto.merkle import hash_leaves, root
@@ -221,7 +221,7 @@ class Load:
                 await self._submit(client, digests)
                 await trio.sleep(self._pause)
 
-    async def _submit(self, client: httpx.AsyncClient, digests: list[bytes]) -> None:
+    async def _submit(self, client: httpx2.AsyncClient, digests: list[bytes]) -> None:
         headers = {
             "authorization": f"Bearer {read_token(self.lab.config.token_path)}",
             "content-type": "application/cbor",
@@ -232,7 +232,7 @@ class Load:
         while True:
             try:
                 response = await client.post("/v1/submissions", content=body, headers=headers)
-            except httpx.HTTPError:
+            except httpx2.HTTPError:
                 self.refusals["unreachable"] += 1
             else:
                 if response.status_code == 202:

@@ -10,9 +10,9 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-import httpx
+import httpx2
 
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_node.config import load_config
 from glasslog_trials.testnet import JURISDICTIONS
 from support.consortium import Consortium
@@ -180,9 +180,9 @@ class Operators:
         return str({field: status.get(field) for field in ("epoch", "published", "state", "why")})
 
     def _get(self, name: str, path: str) -> bytes:
-        with suppress(httpx.HTTPError):
+        with suppress(httpx2.HTTPError):
             url = f"{self.network.url(name)}/{path}"
-            return httpx.get(url, verify=NO_TLS, timeout=self.journal.patience).raise_for_status().content
+            return httpx2.get(url, verify=NO_TLS, timeout=self.journal.patience).raise_for_status().content
         return b""
 
     # --- steps ------------------------------------------------------------------------------------

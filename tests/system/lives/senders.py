@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-import httpx
+import httpx2
 
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from support.command_line import Outcome
 from support.consortium import Consortium, make_statement
 from system.lives.journal import TIMED_OUT, Journal, Promise, describe
@@ -69,9 +69,9 @@ class Senders:
         }
 
         def is_acknowledged() -> bool:
-            with suppress(httpx.HTTPError):
+            with suppress(httpx2.HTTPError):
                 url, body = f"{self._network.url(name)}/v1/submissions", "".join(batch.list_lines())
-                return httpx.post(url, content=body, headers=headers, verify=NO_TLS).is_success
+                return httpx2.post(url, content=body, headers=headers, verify=NO_TLS).is_success
             return False
 
         assert self._journal.wait(is_acknowledged), f"{name} accepts no submission"
@@ -95,8 +95,8 @@ class Senders:
             self._journal.report(Promise.ACKNOWLEDGED, f"{name} reports no outcome: {list_undecided()[:2]}")
 
     def _ask(self, batch: Batch) -> dict:
-        with suppress(httpx.HTTPError):
-            return httpx.get(f"{self._network.url(batch.member)}/v1/submissions/{batch.key}", verify=NO_TLS).json()
+        with suppress(httpx2.HTTPError):
+            return httpx2.get(f"{self._network.url(batch.member)}/v1/submissions/{batch.key}", verify=NO_TLS).json()
         return {}
 
 

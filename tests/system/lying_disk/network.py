@@ -4,9 +4,9 @@ import signal
 import time
 from contextlib import contextmanager, suppress
 
-import httpx
+import httpx2
 
-from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.http.http_routes import NO_TLS
 from glasslog_host.keys.key_files import read_token
 from glasslog_node.config import load_config
 from glasslog_trials.testnet import new_testnet
@@ -41,7 +41,7 @@ class Network(Consortium):
     def __init__(self, folder):
         super().__init__(folder)
         self.settings = {name: load_config(self.config(name)) for name in (*self.validators, self.lab)}
-        self.client = httpx.Client(verify=NO_TLS, timeout=20, trust_env=False)
+        self.client = httpx2.Client(verify=NO_TLS, timeout=20, trust_env=False)
         self._log_positions = dict.fromkeys(self.validators, 0)
 
     def data(self, name):
@@ -51,7 +51,7 @@ class Network(Consortium):
         """Return a node's response, or None if it gives none. The node's process must still be there."""
         status = self.processes[name].poll()
         require(status is None, f"{name} ended with status {status}: {self.read_log(name)[-1:] if status else ''}")
-        with suppress(httpx.HTTPError):
+        with suppress(httpx2.HTTPError):
             return self.client.request(method, f"http://{self.settings[name].http.bind}{path}", **options)
         return None
 

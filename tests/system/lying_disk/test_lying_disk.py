@@ -4,7 +4,7 @@ import os
 import signal
 import subprocess
 
-import httpx
+import httpx2
 import pytest
 
 from support.command_line import COMMAND, run_process
@@ -81,7 +81,7 @@ def test_a_store_that_is_truncated_under_its_node_and_its_public_server_ends_nei
     def read_public(path):
         try:
             return network.client.get(f"{address}{path}").content
-        except httpx.HTTPError:
+        except httpx2.HTTPError:
             return None
 
     before = count_rebuilds(network, victim)

@@ -3,7 +3,7 @@
 import json
 from dataclasses import replace
 
-import httpx
+import httpx2
 
 import glasslog
 from glasslog_api.arguments import ignore_progress
@@ -53,7 +53,7 @@ class TeamSequence(Sequence):
         self.key_starts = {}  # an author: the number of events before its present signing key
 
     def begin_step(self):
-        size = int(httpx.get(f"{self.services.url}/checkpoint").text.splitlines()[1])
+        size = int(httpx2.get(f"{self.services.url}/checkpoint").text.splitlines()[1])
         self.step_starts.append((len(self.events), size))
 
     def list_possible(self):

@@ -43,7 +43,7 @@ from glasslog_lab.submission.publisher.verified_log import (
 )
 
 if TYPE_CHECKING:
-    import httpx
+    import httpx2
 
 WAIT_SECONDS_MAX = 600.0  # a sponsor that withholds a submission can call it pending for ever
 _DENIED, _REJECTED, _LATER = 403, 422, 503  # a spool keeps what is denied or delayed, and sets aside what is rejected
@@ -66,7 +66,7 @@ class RelayConnection(RelayRequests):
         folder: Path,
         url: str | None,
         patience: float,
-        transport: httpx.BaseTransport | None = None,
+        transport: httpx2.BaseTransport | None = None,
         sleep: Callable[[float], None] | None = None,
     ) -> None:
         super().__init__(PublisherFolder.read(folder), url, patience, transport, sleep)

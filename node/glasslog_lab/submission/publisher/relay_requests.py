@@ -11,7 +11,6 @@ from glasslog.publishers.statements import encode_key
 from glasslog.text.quoting import quote_text
 from glasslog_host.errors import refuse
 from glasslog_host.http.client_errors import ClientError, ForeignResponseError
-from glasslog_host.http.http_messages import HttpResponse
 from glasslog_host.http.submission_client import read_budget_wait
 from glasslog_lab.spool import MEDIA_TYPES
 from glasslog_lab.submission.node_address import NodeAddress
@@ -20,9 +19,10 @@ from glasslog_lab.submission.node_connection import (
     unexpected_response,
 )
 from glasslog_lab.submission.publisher.folder import PublisherFolder
+lazy from glasslog_host.http.http_messages import HttpResponse
 
 if TYPE_CHECKING:
-    import httpx
+    import httpx2
 
 _FACT_MAX = 2_000  # characters of a relay's error that are shown
 _LOCAL_CODES = ("CLIENT-", "PUBLISHER-", "SUBMIT-09")  # callers act on these, and no honest relay sends them
@@ -59,7 +59,7 @@ class RelayRequests(NodeConnection):
         publisher: PublisherFolder,
         url: str | None,
         patience: float,
-        transport: httpx.BaseTransport | None = None,
+        transport: httpx2.BaseTransport | None = None,
         sleep: Callable[[float], None] | None = None,
     ) -> None:
         self.publisher = publisher

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Iterator, Sequence
 
-import httpx
+import httpx2
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_trials.bench.compare import (
@@ -81,7 +81,7 @@ def _attempt(trial: Trial, setting: BenchSettings) -> Sequence[Outcome]:
         unmeasured = Unmeasured(str(_first(errors)))
     except* OSError as errors:  # usually a full disk
         unmeasured = Unmeasured(str(_first(errors)), failed=True)
-    except* (OperatingError, httpx.HTTPError) as errors:
+    except* (OperatingError, httpx2.HTTPError) as errors:
         error = _first(errors)
         reason = (
             f"{error.code} {error.fact}" if isinstance(error, OperatingError) else f"a node did not respond: {error!r}"

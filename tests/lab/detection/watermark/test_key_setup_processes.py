@@ -16,7 +16,7 @@ from pathlib import Path
 from threading import Thread
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from glasslog.crypto import merkle
@@ -123,18 +123,18 @@ def check_chain(node: testnets.TestnetNode, author: str) -> int:
     return count
 
 
-class Stumbling(httpx.BaseTransport):
+class Stumbling(httpx2.BaseTransport):
     """The way to a node that is away for the first requests, and whose disk is full at the last of them."""
 
     def __init__(self, failures: int) -> None:
-        self._failures, self._way = failures, httpx.HTTPTransport()
+        self._failures, self._way = failures, httpx2.HTTPTransport()
 
-    def handle_request(self, request: httpx.Request) -> httpx.Response:
+    def handle_request(self, request: httpx2.Request) -> httpx2.Response:
         if self._failures:
             self._failures -= 1
             if not self._failures:
-                return httpx.Response(507, json={"code": "SUBMIT-03", "fact": "the disk is full", "next": "free it"})
-            raise httpx.ConnectError("away", request=request)
+                return httpx2.Response(507, json={"code": "SUBMIT-03", "fact": "the disk is full", "next": "free it"})
+            raise httpx2.ConnectError("away", request=request)
         return self._way.handle_request(request)
 
     def close(self) -> None:

@@ -1,9 +1,7 @@
-"""What witnesses answer, what web servers compress, and policies that name people who are no members."""
+"""What witnesses answer, and policies that name people who are no members."""
 
 from __future__ import annotations
 
-import gzip
-import zlib
 from functools import cache, lru_cache
 from unittest import mock
 
@@ -13,7 +11,6 @@ from glasslog.crypto.signed_note import Note, NoteLine
 from glasslog.trust import policy as policies
 from glasslog.trust.policy import Policy, select_validators
 from glasslog.trust.witness_protocol import add_cosignatures, demand_witnesses, read_cosignatures, read_size
-from glasslog_host.http.http_connection import gunzip
 from support.independent_policy import judge
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validators, seed
 from system.fuzz.mutators import make_line_mutator
@@ -21,7 +18,6 @@ from system.fuzz.target import Target, accepted
 
 CHECKPOINT = Checkpoint(ORIGIN, 700, seed("root"))
 NAME = "w.example/1"
-UNPACKED_MAX = 1 << 16
 _cached_line = lru_cache(4_096)(check_line)
 
 
@@ -50,13 +46,6 @@ def run_cosignatures(data: bytes) -> None:
 
 def run_conflict(data: bytes) -> None:
     assert f"{read_size(data)}\n".encode() == data, "a second spelling"
-
-
-def run_gzip(data: bytes) -> None:
-    whole = gunzip([data[at : at + 100] for at in range(0, len(data), 100)], UNPACKED_MAX)
-    if len(whole) <= UNPACKED_MAX:
-        with accepted():
-            assert gzip.decompress(data) == whole, "not what the standard library unpacks"
 
 
 @cache
@@ -103,16 +92,6 @@ TARGETS = (
         size_max=16_384,
     ),
     Target("conflict-size", run_conflict, lambda: [b"0\n", b"9223372036854775807\n"], size_max=32, weight=0.5),
-    Target(
-        "gzip-body",
-        run_gzip,
-        lambda: [
-            gzip.compress(b"entry " * 200, mtime=0),
-            zlib.compress(b"", wbits=31),
-            gzip.compress(bytes(99_999), mtime=0),
-        ],
-        allowed=(ValueError,),
-    ),
     Target(
         "witness-policy",
         run_witness_policy,
