@@ -162,6 +162,7 @@ def test_an_expression_is_evaluated_like_boolean_logic(expression, allowed):
         ("GPL-2.0-only WITH Classpath-exception-2.0", True),
         ("GPL-2.0-only", False),
         ("MIT OR", False),
+        ("(MIT) GPL-3.0-only OR", False),
         ("MIT) OR (MIT", False),
         ("(MIT) (GPL-3.0-only)", False),
         ("MIT-0", False),

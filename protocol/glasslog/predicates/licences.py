@@ -2,6 +2,14 @@
 
 Readers accept any plausible text, because the log contains old entries. The pre-submission check requires a well-formed
 expression with identifiers from the SPDX list (specs/protocol/attestations.md, V13).
+
+The library license-expression cannot replace this module. Measured with its release 30.4.4:
+
+- Its parser reads the malformed ``(MIT) GPL-3.0-only OR`` as a choice, so that text would pass an allowlist of MIT. It
+  also accepts ``MIT AND ISC AND``, and raises IndexError for ``()``.
+- Its list is ScanCode's and not SPDX's. It accepts ``GPL`` and ``BSD-2``, lacks one SPDX licence, takes eight others
+  for exceptions, and renames 24 identifiers.
+- It reads that list from a file, and the protocol does no I/O. Importing and loading it takes 42 ms, against 4 ms.
 """
 
 from __future__ import annotations
