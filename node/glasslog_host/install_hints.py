@@ -21,6 +21,7 @@ _EXTRA_OF = {
     **dict.fromkeys(("threadpoolctl", "warcio", "yaml"), "lab"),
     "pyarrow": "parquet",
     "s3fs": "s3",
+    **dict.fromkeys(("securesystemslib", "sigstore"), "signing"),
     "pkcs11": "pkcs11",
     "distributed": "cluster",
 }

@@ -1,7 +1,4 @@
-"""One folder has both an OpenSSF signature and a proof file, whichever is written first and whoever signs.
-
-The tests with OpenSSF's ``model_signing`` need it installed, as tests/lab/formats/test_oms_interop.py describes.
-"""
+"""One folder has both an OpenSSF signature and a proof file, whichever is written first and whoever signs."""
 
 from pathlib import Path
 
@@ -12,12 +9,10 @@ import glasslog
 from glasslog.bundle.model_proof import PROOF_HEAD
 from glasslog_lab.formats.dsse_keys import read_private_key
 from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
-from lab.formats.test_oms_interop import oracle, run, verify
+from lab.formats.test_oms_interop import run, verify
 from lab.formats.world import write_private, write_public
 from support.command_line import run_cli
 from support.published_models import LAB, node_of, save_model
-
-__all__ = ["oracle"]
 
 MODEL, SIGNATURE, PROOF = Path("model"), Path("model/model.sig"), Path("model/glasslog.proof")
 ORDERS = pytest.mark.parametrize("is_signed_first", [True, False], ids=["sign, publish", "publish, sign"])
@@ -62,16 +57,14 @@ def test_glasslog_accepts_both_even_after_the_proof_is_rewritten(shared_network,
 
 @ORDERS
 @pytest.mark.parametrize("signer", ["glasslog", "model_signing"])
-def test_model_signing_accepts_the_same_folder(oracle, shared_network, test_label, signer, is_signed_first):
+def test_model_signing_accepts_the_same_folder(shared_network, test_label, signer, is_signed_first):
     def sign_with_model_signing():
-        done = run(
-            oracle, "sign", "key", MODEL, "--signature", SIGNATURE, "--private_key", "key", "--ignore-paths", PROOF
-        )
+        done = run("sign", "key", MODEL, "--signature", SIGNATURE, "--private_key", "key", "--ignore-paths", PROOF)
         assert done.returncode == 0, done.stderr
 
     sign = sign_with_glasslog if signer == "glasslog" else sign_with_model_signing
     sign_and_publish(shared_network, test_label, sign, is_signed_first=is_signed_first)
-    assert verify(oracle, MODEL, SIGNATURE, Path("key.pub"))
+    assert verify("key", MODEL, SIGNATURE, "--public_key", "key.pub")
 
 
 def test_a_proof_that_the_signer_did_not_ignore_is_reported_and_another_file_is_refused():

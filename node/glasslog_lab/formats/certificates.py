@@ -3,6 +3,8 @@
 pyca/cryptography builds and validates the path (RFC 5280); glasslog adds only the key usage checks. Revocation is not
 checked. Without a trusted time, the chain is validated at the start of the leaf's validity period, as model-signing
 does. The import result reports both limits.
+
+model-signing's own check is not used, because it accepts the certificate of a TLS server or of a CA as the signer.
 """
 
 from __future__ import annotations

@@ -2,18 +2,23 @@
 
 Signatures cover the pre-authentication encoding (PAE) of the raw payload, so the payload is never re-encoded before
 verification. ``keyid`` is an unsigned hint and is ignored.
+
+securesystemslib encodes, signs and verifies. It does not parse envelopes here, because its release 1.6 refuses one that
+has no ``keyid``, or two signatures with an empty one, as ``attest export dsse`` writes them.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+lazy from securesystemslib.dsse import Envelope
+lazy from securesystemslib.signer import CryptoSigner
+
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.dsse_keys import PrivateKey, VerifyingKey, sign
+from glasslog_lab.formats.dsse_keys import PrivateKey, VerifyingKey
 from glasslog_lab.formats.import_result import Checked, Signing
 from glasslog_lab.formats.parsing import Cursor, decode_base64
 from glasslog_lab.strict_json import load_json, refusal
@@ -36,13 +41,7 @@ class DsseEnvelope:
 
     def message(self) -> bytes:
         """Return the bytes that are signed."""
-        return pae(self.payload_type, self.payload)
-
-
-def pae(payload_type: str, payload: bytes) -> bytes:
-    """Return DSSE's pre-authentication encoding."""
-    kind = payload_type.encode()
-    return b"DSSEv1 %d %b %d %b" % (len(kind), kind, len(payload), payload)
+        return Envelope(self.payload, self.payload_type, {}).pae()
 
 
 def read_envelope(cursor: Cursor) -> DsseEnvelope:
@@ -115,12 +114,12 @@ def make_envelope(
     if keyids and len(keyids) != len(keys):
         fact = f"got {len(keyids)} key IDs for {len(keys)} keys"
         raise OperatingError("EXPORT-04", fact, "give --keyid once for each key, in their order, or not at all")
-    message = pae(payload_type, payload)
-    signatures = [
-        {"sig": b64encode(sign(key, message)).decode(), "keyid": keyid}
-        for key, keyid in zip(keys, keyids or [""] * len(keys), strict=True)
-    ]
-    return {"payload": b64encode(payload).decode(), "payloadType": payload_type, "signatures": signatures}
+    envelope = Envelope(payload, payload_type, {})
+    for position, key in enumerate(keys):
+        signature = CryptoSigner(key).sign(envelope.pae())
+        signature.keyid = keyids[position] if keyids else ""
+        envelope.signatures[str(position)] = signature  # by position, because key IDs may be equal
+    return envelope.to_dict()
 
 
 def read_payload(envelope: DsseEnvelope) -> Cursor:

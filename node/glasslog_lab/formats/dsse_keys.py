@@ -1,7 +1,7 @@
 """Load, generate and use the keys that sign and verify DSSE envelopes (M5).
 
 Supported are ECDSA (P-256, P-384 and P-521 with SHA-256, SHA-384 and SHA-512), Ed25519, and RSA of at least 2,048 bits
-(PSS or PKCS #1 v1.5, with SHA-256).
+(PSS or PKCS #1 v1.5, with SHA-256). securesystemslib verifies signatures, except those of a bare digest.
 """
 
 from __future__ import annotations
@@ -19,6 +19,8 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
+lazy from securesystemslib.exceptions import UnverifiedSignatureError
+lazy from securesystemslib.signer import CryptoSigner, Signature, SSlibKey
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small, write_atomically
@@ -77,11 +79,8 @@ _PRIVATE_READERS: Sequence[Callable[[bytes, None], object]] = (
     serialization.load_der_private_key,
     serialization.load_ssh_private_key,
 )
-_CURVE_HASHES: dict[str, hashes.HashAlgorithm] = {
-    "secp256r1": hashes.SHA256(),
-    "secp384r1": hashes.SHA384(),
-    "secp521r1": hashes.SHA512(),
-}
+_CURVES = ("secp256r1", "secp384r1", "secp521r1")
+_RSA_SCHEMES = ("rsassa-pss-sha256", "rsa-pkcs1v15-sha256")
 
 
 def describe_key(data: bytes, path: Path) -> tuple[str, str] | None:
@@ -120,26 +119,29 @@ class VerifyingKey:
         """SHA-256 of the PEM text: what model-signing writes into ``publicKey.hint``."""
         return sha256(_write_public(self.public, serialization.Encoding.PEM)).hexdigest()
 
-    def verifies(self, signature: bytes, message: bytes, hashed_by: hashes.HashAlgorithm | None = None) -> bool:
-        """Return whether the signature is valid; with ``hashed_by``, ``message`` is already a digest."""
-        public = self.public
-        if isinstance(public, ed25519.Ed25519PublicKey):
-            return _passes(public.verify, signature, message)
-        if isinstance(public, ec.EllipticCurvePublicKey):
-            algorithm = Prehashed(hashed_by) if hashed_by else _CURVE_HASHES[public.curve.name]
-            return _passes(public.verify, signature, message, ec.ECDSA(algorithm))
-        used = hashed_by or hashes.SHA256()
-        algorithm = Prehashed(used) if hashed_by else used
-        schemes = (padding.PSS(padding.MGF1(used), padding.PSS.AUTO), padding.PKCS1v15())
-        return any(_passes(public.verify, signature, message, scheme, algorithm) for scheme in schemes)
-
-
-def _passes(verify: Callable[..., None], *arguments: object) -> bool:
-    try:
-        verify(*arguments)
-    except InvalidSignature:
+    def verifies(self, signature: bytes, message: bytes) -> bool:
+        """Return whether the signature of a message is valid."""
+        # An envelope does not name its scheme, and only RSA has more than one.
+        schemes = _RSA_SCHEMES if isinstance(self.public, rsa.RSAPublicKey) else (None,)
+        for scheme in schemes:
+            key = SSlibKey.from_crypto(self.public, scheme=scheme)
+            with suppress(UnverifiedSignatureError):
+                key.verify_signature(Signature(key.keyid, signature.hex()), message)
+                return True
         return False
-    return True
+
+    def verifies_digest(self, signature: bytes, digest: bytes, algorithm: hashes.HashAlgorithm) -> bool:
+        """Return whether an ECDSA or RSA signature is valid for a message of which only the digest is known."""
+        if isinstance(self.public, ec.EllipticCurvePublicKey):
+            with suppress(InvalidSignature):
+                self.public.verify(signature, digest, ec.ECDSA(Prehashed(algorithm)))
+                return True
+        if isinstance(self.public, rsa.RSAPublicKey):
+            for scheme in (padding.PSS(padding.MGF1(algorithm), padding.PSS.AUTO), padding.PKCS1v15()):
+                with suppress(InvalidSignature):
+                    self.public.verify(signature, digest, scheme, Prehashed(algorithm))
+                    return True
+        return False
 
 
 def _write_public(public: PublicKey, encoding: serialization.Encoding) -> bytes:
@@ -149,7 +151,7 @@ def _write_public(public: PublicKey, encoding: serialization.Encoding) -> bytes:
 def check_public(public: object, where: str) -> VerifyingKey:
     """Wrap a public key, or raise OperatingError IMPORT-09 for an unsupported type, curve or size."""
     if isinstance(public, ec.EllipticCurvePublicKey):
-        if public.curve.name not in _CURVE_HASHES:
+        if public.curve.name not in _CURVES:
             raise refusal("IMPORT-09", where, f"is a key on {public.curve.name}", "use P-256, P-384 or P-521")
         return VerifyingKey(public)
     if isinstance(public, rsa.RSAPublicKey):
@@ -221,18 +223,7 @@ def make_signing_key(path: Path) -> VerifyingKey:
     Raises:
         OperatingError: FILE-08 on a write error; FILE-10 if the key file already exists.
     """
-    private = ec.generate_private_key(ec.SECP256R1())
-    pem = serialization.Encoding.PEM
-    secret = private.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    write_atomically(path, secret, mode=0o600, replace=False)
-    write_atomically(path.with_name(path.name + ".pub"), _write_public(private.public_key(), pem))
-    return VerifyingKey(private.public_key())
-
-
-def sign(private: PrivateKey, message: bytes) -> bytes:
-    """Return a signature that ``VerifyingKey.verifies`` accepts: ECDSA in DER, Ed25519, or RSA-PSS."""
-    if isinstance(private, ed25519.Ed25519PrivateKey):
-        return private.sign(message)
-    if isinstance(private, ec.EllipticCurvePrivateKey):
-        return private.sign(message, ec.ECDSA(_CURVE_HASHES[private.curve.name]))
-    return private.sign(message, padding.PSS(padding.MGF1(hashes.SHA256()), padding.PSS.DIGEST_LENGTH), hashes.SHA256())
+    write_atomically(path, CryptoSigner.generate_ecdsa().private_bytes, mode=0o600, replace=False)
+    public = read_private_key(path).public_key()
+    write_atomically(path.with_name(path.name + ".pub"), _write_public(public, serialization.Encoding.PEM))
+    return VerifyingKey(public)

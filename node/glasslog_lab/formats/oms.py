@@ -4,6 +4,14 @@ A bundle is a Sigstore bundle v0.3 containing a DSSE envelope, whose in-toto sta
 shards. Following sections 5.2 and 6 of the specification, names are relative POSIX paths in code point order, four
 top-level Git paths are always ignored, other paths are ignored only by exact match, symlinks are rejected unless
 allowed, and an empty file counts as a file but never as a shard.
+
+The reference implementation, model-signing 1.1.1, cannot replace this module (tests/lab/formats/test_oms_interop.py
+compares the two):
+
+- It accepts a model that was signed with a TLS server's certificate, or with a CA's own.
+- It refuses four of the six combinations of digest and sharding that glasslog writes: all with shards or BLAKE2b.
+- Its public interface verifies only with the files in a local folder, and does not return the manifest.
+- It writes other statement bytes in each run, and cannot sign with a certificate that has no chain.
 """
 
 from __future__ import annotations
@@ -398,7 +406,7 @@ class SignedModel:
         kind, payload = self.envelope.payload_type, self.envelope.payload
         message = f"DSSEV1 {len(kind)} {kind} {len(payload)} {payload!r}".encode()
         algorithms = (hashes.SHA256(), hashes.SHA384(), hashes.SHA512())
-        return any(key.verifies(signature, hashlib.new(algo.name, message).digest(), algo) for algo in algorithms)
+        return any(key.verifies_digest(signature, hashlib.new(one.name, message).digest(), one) for one in algorithms)
 
 
 def read_bundle(data: bytes, where: str) -> SignedModel:

@@ -1,12 +1,13 @@
 """Verify Sigstore bundles, and import those that sign an in-toto statement or a single file (M8, M11).
 
-A signature is verified with a trusted key, with a certificate that chains to a trusted root, or keyless. A keyless
-signature is checked only against its embedded certificate, and the result says so: neither Fulcio's root nor the Rekor
-log is consulted.
+A signature is verified with a trusted key, with a certificate that chains to a trusted root, or keyless. The sigstore
+library checks a keyless signature against Fulcio and Rekor, offline. It reads no other kind of bundle.
 """
 
 from __future__ import annotations
 
+import json
+import logging
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -17,10 +18,15 @@ from typing import Literal
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ed25519
+lazy from sigstore.errors import Error as SigstoreError
+lazy from sigstore.hashes import Hashed
+lazy from sigstore.models import Bundle
+lazy from sigstore.verify import Verifier
 
 from glasslog_artifacts.files.file_listing import Place, find_size
 from glasslog_artifacts.files.locations import Where
 from glasslog_host.files.file_io import read_small
+from glasslog_host.text_files import on_one_line
 from glasslog_lab.formats.certificates import describe_identity, read_certificate, verify_chain
 from glasslog_lab.formats.dsse import read_envelope, read_payload, require_intoto
 from glasslog_lab.formats.dsse_keys import VerifyingKey, check_public
@@ -45,11 +51,9 @@ _HASHES: dict[str, hashes.HashAlgorithm] = {
 _CHAIN_MAX = 10
 _NO_REVOCATION = "whether a certificate was revoked"
 _NO_TIME = "the signing time: the certificate chain was validated as of the leaf certificate's start date"
-_KEYLESS = (
-    "that Fulcio issued the certificate",
-    "that Rekor's log holds the signature, and that it was logged while the certificate was valid",
-    "that the identity in the certificate is the one you expect",
-)
+_NO_REKOR = "that Rekor's log holds the signature, and that it was logged while the certificate was valid"
+_NO_IDENTITY = "that the identity in the certificate is the one you expect"
+_UPDATE_TRUST_ROOT = "run `python -m sigstore plumbing update-trust-root`"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,11 +67,15 @@ class TrustedSigners:
 
 @dataclass(frozen=True, slots=True)
 class Material:
-    """A bundle's verification material; ``hint`` is the signer's identifier for the key."""
+    """A bundle's verification material; ``hint`` is the signer's identifier for the key.
+
+    The method is ``sigstore`` (keyless) if a certificate comes with an entry of Rekor's log.
+    """
 
     method: Literal["key", "certificate", "sigstore"]
     hint: str | None
     certificates: tuple[x509.Certificate, ...]
+    bundle: Cursor
 
 
 def read_top(data: bytes, where: str) -> tuple[Cursor, Material]:
@@ -80,7 +88,7 @@ def read_top(data: bytes, where: str) -> tuple[Cursor, Material]:
     kind = top.need("mediaType")
     if kind.text() not in _MEDIA_TYPES:
         raise kind.refuse(f"is {kind.text()[:80]!r}; bundle versions 0.1 to 0.3 are supported")
-    return top, _read_material(top.need("verificationMaterial"))
+    return top, _read_material(top)
 
 
 def verify(material: Material, trust: TrustedSigners, where: str, verifies: Callable[[VerifyingKey], bool]) -> Signing:
@@ -98,16 +106,66 @@ def verify(material: Material, trust: TrustedSigners, where: str, verifies: Call
     leaf = material.certificates[0]
     if trust.roots:
         verify_chain(material.certificates, trust.roots, where, trust.at)
+    else:
+        _verify_keyless(material, where)
+
+    # Also for a keyless bundle: sigstore decodes base64 less strictly, so it may have read another payload.
     key = check_public(leaf.public_key(), where)
     if not verifies(key):
         raise refusal("IMPORT-08", where, "its signature does not verify under its certificate")
-    if material.method == "certificate":
-        unchecked = (_NO_REVOCATION, *((_NO_TIME,) if trust.at is None else ()))
-        return Signing(Checked.SIGNED, (key.fingerprint,), (describe_identity(leaf),), unchecked)
-    identities = (f"{describe_identity(leaf)}, by its own claim",)
-    if trust.roots:
-        return Signing(Checked.SIGNED, (key.fingerprint,), identities, (*_KEYLESS[1:], _NO_REVOCATION))
-    return Signing(Checked.ENCLOSED, (key.fingerprint,), identities, _KEYLESS)
+
+    signers = (key.fingerprint,)
+    identities = (describe_identity(leaf),)
+    if not trust.roots:
+        # Fulcio certifies anybody who has an account, so the signer is not yet somebody whom the user trusts.
+        return Signing(Checked.ENCLOSED, signers, identities, (_NO_IDENTITY,))
+    unchecked = [_NO_REVOCATION, _NO_IDENTITY]
+    if trust.at is None:
+        unchecked.append(_NO_TIME)
+    if material.method == "sigstore":
+        unchecked.append(_NO_REKOR)
+    return Signing(Checked.SIGNED, signers, identities, tuple(unchecked))
+
+
+class _AnyIdentity:
+    """The sigstore policy of an import, which shows the certified identity and leaves the decision to the user."""
+
+    def verify(self, cert: x509.Certificate) -> None:
+        """Accept the certificate."""
+
+
+def _verify_keyless(material: Material, where: str) -> None:
+    """Verify that Sigstore's public Fulcio issued the leaf, and that Rekor logged the signature while it was valid."""
+    verifier = _load_verifier()
+    stated = material.bundle.get("messageSignature", "messageDigest")
+    try:
+        bundle = Bundle.from_json(json.dumps(material.bundle.value))
+        if stated is None:
+            verifier.verify_dsse(bundle, _AnyIdentity())
+        else:
+            digest = decode_base64(stated.need("digest").text(), stated.where)
+            hashed = Hashed.model_validate({"algorithm": stated.need("algorithm").text(), "digest": digest})
+            verifier.verify_artifact(hashed, bundle, _AnyIdentity())
+    except Exception as error:  # sigstore passes on the errors of its parsers, which have no common class
+        cause = on_one_line(" ".join(str(error).split())[:200])
+        fact = f"its keyless signature does not verify against Sigstore's public Fulcio and Rekor: {cause}"
+        step = (
+            f"do not trust it yet; {_UPDATE_TRUST_ROOT} and try again, "
+            "or give the certificates of the Fulcio that issued it with --root"
+        )
+        raise refusal("IMPORT-08", where, fact, step) from error
+    if bundle.signing_certificate != material.certificates[0]:
+        raise refusal("IMPORT-10", where, "has a certificate that can be read in two ways", "trust nothing in it")
+
+
+def _load_verifier() -> Verifier:
+    """Load the trust root from sigstore's cache, which starts as a copy of the one in its package."""
+    logging.getLogger("sigstore").setLevel(logging.ERROR)  # it warns of every offline use
+    try:
+        return Verifier.production(offline=True)
+    except (SigstoreError, ValueError) as error:
+        fact = "is damaged in the cache of the sigstore package"
+        raise refusal("IMPORT-10", "Sigstore's trust root", fact, _UPDATE_TRUST_ROOT) from error
 
 
 def import_sigstore(data: bytes, where: str, trust: TrustedSigners, files: Where | None = None) -> Imported:
@@ -174,7 +232,7 @@ def _verifies_digest(
 ) -> bool:
     """Return whether the signature covers the digest; Ed25519 signs the content, so it needs the file."""
     if not isinstance(key.public, ed25519.Ed25519PublicKey):
-        return key.verifies(signature, digest, algorithm)
+        return key.verifies_digest(signature, digest, algorithm)
     if file is None:
         fact = "is signed with Ed25519, which signs the file and not its digest"
         raise refusal("IMPORT-09", "the signature", fact, "give the signed file too: --folder FILE")
@@ -185,7 +243,8 @@ def _verifies_digest(
     return key.verifies(signature, file.read_whole())
 
 
-def _read_material(material: Cursor) -> Material:
+def _read_material(bundle: Cursor) -> Material:
+    material = bundle.need("verificationMaterial")
     kinds = [name for name in ("publicKey", "x509CertificateChain", "certificate") if material.get(name) is not None]
     if len(kinds) != 1:
         raise material.refuse("does not have exactly one of publicKey, x509CertificateChain and certificate")
@@ -195,15 +254,15 @@ def _read_material(material: Cursor) -> Material:
         hint = public.text_of("hint")
         if hint is None and public.get("rawBytes") is not None:
             decode_base64(public.need("rawBytes").text(), public.where)
-        return Material("key", hint, ())
+        return Material("key", hint, (), bundle)
     if kinds[0] == "certificate":
-        if not entries and material.get("timestampVerificationData") is None:
-            raise material.refuse("is keyless and has neither an entry of a transparency log nor a timestamp")
-        return Material("sigstore", None, (_read_der(material.need("certificate")),))
-    chain = list(material.need("x509CertificateChain").need("certificates").items())
+        chain = [material.need("certificate")]
+    else:
+        chain = list(material.need("x509CertificateChain", "certificates").items())
     if not 0 < len(chain) <= _CHAIN_MAX:
         raise material.refuse(f"has a chain of {len(chain)} certificates, 1 to {_CHAIN_MAX} are allowed", "IMPORT-10")
-    return Material("sigstore" if entries else "certificate", None, tuple(_read_der(item) for item in chain))
+    certificates = tuple(_read_der(item) for item in chain)
+    return Material("sigstore" if entries else "certificate", None, certificates, bundle)
 
 
 def _read_der(cursor: Cursor) -> x509.Certificate:

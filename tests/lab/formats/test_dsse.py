@@ -10,8 +10,6 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
-from hypothesis import given
-from hypothesis import strategies as st
 
 from glasslog.encoding.statement import from_json, to_json
 from glasslog.limits import STATEMENT_BYTES_MAX
@@ -20,7 +18,7 @@ from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import collect_bom
-from glasslog_lab.formats.dsse import dump_json, make_envelope, pae
+from glasslog_lab.formats.dsse import dump_json, make_envelope
 from glasslog_lab.formats.dsse_keys import PrivateKey, VerifyingKey, check_public
 from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.intoto import (
@@ -34,7 +32,7 @@ from glasslog_lab.formats.intoto import (
 from glasslog_lab.formats.parsing import Cursor
 from glasslog_lab.formats.to_attestations import make_attestations
 from glasslog_lab.strict_json import load_json
-from lab.formats.world import change, make_statements, model_statement, run_statement
+from lab.formats.world import change, make_statements, model_statement, pae, run_statement
 
 PRIVATE: list[PrivateKey] = [
     ec.generate_private_key(ec.SECP256R1()),
@@ -55,17 +53,6 @@ def refused(data: bytes, code: str, keys: list[VerifyingKey] | None = None, thre
         import_envelope(data, "e.json", PUBLIC[:1] if keys is None else keys, threshold)
     assert caught.value.code == code, str(caught.value)
     assert "\n" not in str(caught.value)
-
-
-def test_pae_is_as_the_specification_shows() -> None:
-    assert pae("http://example.com/HelloWorld", b"hello world") == (
-        b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
-    )
-
-
-@given(st.text(max_size=20), st.binary(max_size=20), st.text(max_size=20), st.binary(max_size=20))
-def test_pae_is_injective(a: str, b: bytes, c: str, d: bytes) -> None:
-    assert (pae(a, b) == pae(c, d)) == ((a, b) == (c, d))
 
 
 @pytest.mark.parametrize("number", range(len(PRIVATE)))

@@ -22,8 +22,8 @@ from glasslog.predicates.base import list_subjects
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.certificates import describe_identity
-from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, pae
-from glasslog_lab.formats.dsse_keys import VerifyingKey, make_signing_key, read_private_key, read_public_key, sign
+from glasslog_lab.formats.dsse import INTOTO_PAYLOAD
+from glasslog_lab.formats.dsse_keys import VerifyingKey, make_signing_key, read_private_key, read_public_key
 from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.oms import (
     OMS_TYPE,
@@ -37,7 +37,7 @@ from glasslog_lab.formats.oms import (
     write_statement,
 )
 from glasslog_lab.formats.sigstore import TrustedSigners
-from lab.formats.world import FILES, START, change, make_certificate, make_folder, make_statements
+from lab.formats.world import FILES, START, change, make_certificate, make_folder, make_statements, pae, sign
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 OTHER = ec.generate_private_key(ec.SECP256R1())
@@ -504,30 +504,6 @@ def test_identity_is_shown_whatever_its_issuer_writes() -> None:
     ):
         leaf = make_certificate("lab", KEY, ("root", CA_KEY), extra=x509.UnrecognizedExtension(oid, raw))
         assert describe_identity(leaf) == f"lab@example.org (according to {shown})"
-
-
-def make_keyless(folder: Path) -> bytes:
-    data = json.loads(sign_with(folder, LEAF))
-    raw = data["verificationMaterial"].pop("x509CertificateChain")["certificates"][0]
-    data["verificationMaterial"] |= {"certificate": raw, "tlogEntries": [{"logIndex": "1"}]}
-    return json.dumps(data).encode()
-
-
-def test_keyless_bundle_says_what_was_not_checked(folder: Path) -> None:
-    data = make_keyless(folder)
-    imported = import_bundle(data, "x", folder=folder)
-    assert imported.checked is Checked.ENCLOSED
-    assert imported.verdict() == "consistent with a key that it brings itself; whose key that is was not checked"
-    assert imported.identities == ("lab@example.org, by its own claim",)
-    assert not any("lab@example.org" in to_json(one) for one in make_statements(imported))
-    assert any("Fulcio" in one for one in imported.unchecked)
-    assert any("Rekor" in one for one in imported.unchecked)
-    trusted = import_bundle(data, "x", trust=TrustedSigners(roots=[MIDDLE]))
-    assert trusted.checked is Checked.SIGNED
-    assert any("Rekor" in one for one in trusted.unchecked)
-    refused(change(data, "verificationMaterial.tlogEntries", []), "IMPORT-05")
-    spoilt = change(data, "dsseEnvelope.signatures.0.sig", base64.b64encode(sign(OTHER, b"x")).decode())
-    refused(spoilt, "IMPORT-08", trust=None)
 
 
 # --- keys -----------------------------------------------------------------------------------------

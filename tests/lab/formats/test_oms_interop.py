@@ -1,9 +1,4 @@
-"""OpenSSF's own ``model_signing`` 1.1.1 accepts our bundles and no forgeries, and we accept its bundles.
-
-It needs pyOpenSSL and certifi, which it does not declare, and much else (sigstore, protobuf, TUF), so it runs in
-an environment of its own: ``GLASSLOG_OMS_PYTHON`` names its Python, and without one these tests say that they were
-skipped. ``pip install model-signing==1.1.1 pyopenssl certifi`` makes it.
-"""
+"""OpenSSF's own ``model_signing`` command and glasslog accept each other's signatures, and refuse altered ones."""
 
 from __future__ import annotations
 
@@ -12,7 +7,6 @@ import json
 import os
 import subprocess
 import sys
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -20,172 +14,140 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
+from cryptography.x509.oid import ExtendedKeyUsageOID
+from model_signing import hashing, signing, verifying
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.dsse_keys import VerifyingKey
 from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.oms import Serialization, import_bundle, sign_folder
 from glasslog_lab.formats.sigstore import TrustedSigners
-from lab.formats.world import make_certificate, make_folder, write_private, write_public
+from lab.formats.world import change, make_certificate, make_folder, write_private, write_public
+from support.command_line import run_cli
 from support.waiting import PATIENCE
 
-pytestmark = pytest.mark.xdist_group("model-signing")
+KEY = ec.generate_private_key(ec.SECP256R1())
+AUTHORITY = ec.generate_private_key(ec.SECP256R1())
+ROOT = make_certificate("root", AUTHORITY, ("root", AUTHORITY), ca=True)
+MODEL, SIGNATURE = Path("model"), Path("model/model.sig")
+# For each method, the options of model_signing and of glasslog.
+SIGNING = {
+    "key": ("--private_key key", "--key key"),
+    "certificate": (
+        "--private_key key --signing_certificate leaf.pem --certificate_chain root.pem",
+        "--key key --certificate leaf.pem",
+    ),
+}
+VERIFYING = {
+    "key": ("--public_key key.pub", "--key key.pub"),
+    "certificate": ("--certificate_chain root.pem", "--root root.pem"),
+}
 
 
-@pytest.fixture(scope="session")
-def oracle() -> Path:
-    """The Python of an environment that holds model_signing."""
-    given = os.environ.get("GLASSLOG_OMS_PYTHON")
-    if given is None and all(find_spec(name) for name in ("model_signing", "OpenSSL")):
-        return Path(sys.executable)
-    if given is None:
-        pytest.skip("model-signing 1.1.1 and pyopenssl are not here (GLASSLOG_OMS_PYTHON names a Python that has them)")
-    return Path(given)
+@pytest.fixture(autouse=True)
+def _model_and_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    make_folder(MODEL)
+    write_private(KEY, Path("key"))
+    write_public(KEY, Path("key.pub"))
+    Path("root.pem").write_bytes(ROOT.public_bytes(Encoding.PEM))
+    Path("leaf.pem").write_bytes(make_certificate("lab", KEY, ("root", AUTHORITY)).public_bytes(Encoding.PEM))
 
 
-def run(oracle: Path, *words: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [str(oracle), "-m", "model_signing", *map(str, words)],
-        capture_output=True,
-        text=True,
-        timeout=PATIENCE,
-        check=False,
-    )
+def run(*words: object) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "model_signing", *map(str, words)]
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
 
-def verify(oracle: Path, folder: Path, signature: Path, public: Path) -> bool:
-    done = run(oracle, "verify", "key", folder, "--signature", signature, "--public_key", public)
-    assert done.returncode in (0, 1), done.stderr
-    assert ("Verification succeeded" in done.stdout + done.stderr) == (done.returncode == 0)
+def verify(method: str, folder: Path, signature: Path, *options: object) -> bool:
+    """Return the verdict of ``model_signing verify``, which must not be a crash."""
+    done = run("verify", method, folder, "--signature", signature, *options)
+    verdict = "Verification succeeded" if done.returncode == 0 else "Verification failed"
+    assert verdict in done.stdout + done.stderr, done.stderr
     return done.returncode == 0
 
 
-@pytest.mark.parametrize("curve", [ec.SECP256R1(), ec.SECP384R1(), ec.SECP521R1()])
-def test_our_bundle_is_accepted_and_forgeries_are_not(oracle: Path, tmp_path: Path, curve: ec.EllipticCurve) -> None:
+def rename_model(bundle: bytes) -> bytes:
+    """Alter a bundle's statement so that only the signature can show it."""
+    payload = base64.b64decode(json.loads(bundle)["dsseEnvelope"]["payload"])
+    altered = change(payload, "subject.0.name", "another")
+    return change(bundle, "dsseEnvelope.payload", base64.b64encode(altered).decode())
+
+
+@pytest.mark.journey
+@pytest.mark.parametrize("signer", ["glasslog", "model_signing"])
+@pytest.mark.parametrize("method", ["key", "certificate"])
+def test_both_commands_accept_a_signature_and_refuse_an_altered_one(signer: str, method: str) -> None:
+    theirs, ours = SIGNING[method]
+    if signer == "glasslog":
+        assert run_cli("attest", "export", "oms", MODEL, "-o", SIGNATURE, *ours.split()).returncode == 0
+    else:
+        done = run("sign", method, MODEL, "--signature", SIGNATURE, *theirs.split())
+        assert done.returncode == 0, done.stderr
+
+    theirs, ours = VERIFYING[method]
+    importing = ("attest", "import", SIGNATURE, "--folder", MODEL, *ours.split())
+    assert verify(method, MODEL, SIGNATURE, *theirs.split())
+    assert "oms: signed by a key you gave, and every file hashed here" in run_cli(*importing).stderr
+
+    genuine = SIGNATURE.read_bytes()
+    SIGNATURE.write_bytes(rename_model(genuine))
+    assert not verify(method, MODEL, SIGNATURE, *theirs.split())
+    assert "IMPORT-08" in run_cli(*importing).stderr
+
+    SIGNATURE.write_bytes(genuine)
+    (MODEL / "weights" / "model.bin").write_bytes(b"w" * 4999 + b"v")
+    assert not verify(method, MODEL, SIGNATURE, *theirs.split())
+    assert "IMPORT-13" in run_cli(*importing).stderr
+
+
+@pytest.mark.parametrize(
+    ("curve", "options"),
+    [
+        (ec.SECP384R1(), Serialization()),
+        (ec.SECP521R1(), Serialization()),
+        (ec.SECP256R1(), Serialization(hash_type="blake3")),
+    ],
+)
+def test_its_library_accepts_our_other_curves_and_blake3(curve: ec.EllipticCurve, options: Serialization) -> None:
+    """Its command hashes with SHA-256 whatever the manifest says; its library reads what the manifest says."""
     key = ec.generate_private_key(curve)
-    folder, public = make_folder(tmp_path / "model"), write_public(key, tmp_path / "key.pub")
-    signature = folder / "model.sig"
-    signature.write_bytes(sign_folder(folder, key, output=signature))
-    assert verify(oracle, folder, signature, public)
-    other = write_public(ec.generate_private_key(curve), tmp_path / "other.pub")
-    assert not verify(oracle, folder, signature, other)
-    (folder / "weights" / "model.bin").write_bytes(b"w" * 4999 + b"v")
-    assert not verify(oracle, folder, signature, public)
-    with pytest.raises(OperatingError, match="IMPORT-13"):
-        import_bundle(
-            signature.read_bytes(),
-            "model.sig",
-            trust=TrustedSigners(keys=[VerifyingKey(key.public_key())]),
-            folder=folder,
-        )
-
-
-def test_its_bundle_is_accepted_by_us(oracle: Path, tmp_path: Path) -> None:
-    key = ec.generate_private_key(ec.SECP256R1())
-    folder, private = make_folder(tmp_path / "model"), write_private(key, tmp_path / "key")
-    signature = folder / "model.sig"
-    done = run(oracle, "sign", "key", folder, "--signature", signature, "--private_key", private)
-    assert done.returncode == 0, done.stderr
-    trust = TrustedSigners(keys=[VerifyingKey(key.public_key())])
-    imported = import_bundle(signature.read_bytes(), "model.sig", trust=trust, folder=folder, excluded=[signature])
-    assert imported.checked is Checked.REHASHED
-    assert import_bundle(signature.read_bytes(), "x", trust=trust, folder=folder).checked is Checked.REHASHED
-    (folder / "config.json").write_text("{ }")
-    with pytest.raises(OperatingError, match="IMPORT-13"):
-        import_bundle(signature.read_bytes(), "model.sig", trust=trust, folder=folder)
-    other = VerifyingKey(ec.generate_private_key(ec.SECP256R1()).public_key())
-    with pytest.raises(OperatingError, match="IMPORT-09"):
-        import_bundle(signature.read_bytes(), "model.sig", trust=TrustedSigners(keys=[other]))
-
-
-SIGN = """
-import sys
-from importlib.util import find_spec
-from pathlib import Path
-from model_signing import hashing, signing
-folder, key, signature, method, name = sys.argv[1:]
-config = hashing.Config()
-if method == "files":
-    config.use_file_serialization(hashing_algorithm=name)
-else:
-    config.use_shard_serialization(hashing_algorithm=name, shard_size=100)
-signer = signing.Config().use_elliptic_key_signer(private_key=Path(key))
-signer.set_hashing_config(config).sign(Path(folder), Path(signature))
-"""
+    SIGNATURE.write_bytes(sign_folder(MODEL, key, serialization=options, output=SIGNATURE))
+    verifier = verifying.Config().use_elliptic_key_verifier(public_key=write_public(key, Path("key.pub")))
+    verifier.verify(MODEL, SIGNATURE)
+    (MODEL / "config.json").write_text("{ }")
+    with pytest.raises(ValueError, match="mismatch"):
+        verifier.verify(MODEL, SIGNATURE)
 
 
 @pytest.mark.parametrize(("method", "name"), [("files", "blake2"), ("files", "blake3"), ("shards", "sha256")])
-def test_its_other_serializations_are_accepted_by_us(oracle: Path, tmp_path: Path, method: str, name: str) -> None:
+def test_its_other_serializations_are_accepted_by_us(method: str, name: Any) -> None:
     """More than ten shards of a file: it orders them by number, the specification by text."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    folder, private = make_folder(tmp_path / "model"), write_private(key, tmp_path / "key")
-    done = subprocess.run(
-        [str(oracle), "-c", SIGN, str(folder), str(private), str(tmp_path / "model.sig"), method, name],
-        capture_output=True,
-        text=True,
-        timeout=PATIENCE,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    trust = TrustedSigners(keys=[VerifyingKey(key.public_key())])
-    imported = import_bundle((tmp_path / "model.sig").read_bytes(), "model.sig", trust=trust, folder=folder)
+    config = hashing.Config()
+    if method == "files":
+        config.use_file_serialization(hashing_algorithm=name)
+    else:
+        config.use_shard_serialization(hashing_algorithm=name, shard_size=100)
+    signing.Config().use_elliptic_key_signer(private_key="key").set_hashing_config(config).sign(MODEL, "model.sig")
+    trust = TrustedSigners(keys=[VerifyingKey(KEY.public_key())])
+    imported = import_bundle(Path("model.sig").read_bytes(), "model.sig", trust=trust, folder=MODEL)
     assert imported.checked is Checked.REHASHED
 
 
-VERIFY = """
-import sys
-from importlib.util import find_spec
-from pathlib import Path
-from model_signing import verifying
-folder, key, signature = map(Path, sys.argv[1:])
-verifying.Config().use_elliptic_key_verifier(public_key=key).verify(folder, signature)
-"""
-
-
-def test_our_blake3_is_accepted_by_its_library(oracle: Path, tmp_path: Path) -> None:
-    """Its command hashes with SHA-256 whatever the manifest says; its library reads what the manifest says."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    folder, public = make_folder(tmp_path / "model"), write_public(key, tmp_path / "key.pub")
-    (tmp_path / "model.sig").write_bytes(sign_folder(folder, key, serialization=Serialization(hash_type="blake3")))
-    command = [str(oracle), "-c", VERIFY, str(folder), str(public), str(tmp_path / "model.sig")]
-    assert subprocess.run(command, capture_output=True, timeout=PATIENCE, check=False).returncode == 0
-    (folder / "config.json").write_text("{ }")
-    assert subprocess.run(command, capture_output=True, timeout=PATIENCE, check=False).returncode != 0
-
-
-def test_certificates_are_accepted_both_ways(oracle: Path, tmp_path: Path) -> None:
-    key, authority = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
-    root = make_certificate("root", authority, ("root", authority), ca=True)
-    leaf = make_certificate("lab", key, ("root", authority))
-    folder = make_folder(tmp_path / "model")
-
-    def write(name: str, certificate: x509.Certificate) -> Path:
-        (tmp_path / name).write_bytes(certificate.public_bytes(Encoding.PEM))
-        return tmp_path / name
-
-    chain = write("root.pem", root)
-    ours, theirs = tmp_path / "ours.sig", tmp_path / "theirs.sig"
-    ours.write_bytes(sign_folder(folder, key, certificates=[leaf.public_bytes(Encoding.DER)]))
-    done = run(oracle, "verify", "certificate", folder, "--signature", ours, "--certificate_chain", chain)
-    assert done.returncode == 0, done.stderr
-    done = run(
-        oracle,
-        "sign",
-        "certificate",
-        folder,
-        "--signature",
-        theirs,
-        "--private_key",
-        write_private(key, tmp_path / "key"),
-        "--signing_certificate",
-        write("leaf.pem", leaf),
-        "--certificate_chain",
-        chain,
-    )
-    assert done.returncode == 0, done.stderr
-    imported = import_bundle(theirs.read_bytes(), "theirs.sig", trust=TrustedSigners(roots=[root]), folder=folder)
-    assert imported.checked is Checked.REHASHED
-    assert imported.identities == ("lab@example.org",)
+@pytest.mark.parametrize(
+    "leaf",
+    [
+        make_certificate("web", KEY, ("root", AUTHORITY), usage=ExtendedKeyUsageOID.SERVER_AUTH),
+        make_certificate("issuer", KEY, ("root", AUTHORITY), ca=True),
+    ],
+    ids=["TLS server", "CA"],
+)
+def test_only_glasslog_refuses_a_certificate_that_is_not_for_signing_code(leaf: x509.Certificate) -> None:
+    """When model-signing refuses these too, reconsider why ``oms.py`` does not verify with it."""
+    SIGNATURE.write_bytes(sign_folder(MODEL, KEY, output=SIGNATURE, certificates=[leaf.public_bytes(Encoding.DER)]))
+    verifying.Config().use_certificate_verifier(certificate_chain=["root.pem"]).verify(MODEL, SIGNATURE)
+    with pytest.raises(OperatingError, match="IMPORT-10"):
+        import_bundle(SIGNATURE.read_bytes(), "model.sig", trust=TrustedSigners(roots=[ROOT]), folder=MODEL)
 
 
 # --- the specification's own schemas and vectors ---------------------------------------------------

@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 import typer
+from securesystemslib.dsse import Envelope
+from securesystemslib.signer import SSlibKey
 from typer.testing import CliRunner, Result
 
 from glasslog.bundle.builder import make_bundle
@@ -89,15 +91,13 @@ def test_nothing_is_exported_that_does_not_verify(place: Path, tmp_path: Path) -
 
 
 def test_in_totos_own_library_reads_and_verifies_the_envelope(place: Path, tmp_path: Path) -> None:
-    dsse: Any = pytest.importorskip("securesystemslib.dsse", reason="securesystemslib is not installed here")
-    signer: Any = pytest.importorskip("securesystemslib.signer")
     from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
     make_signing_key(tmp_path / "k")
-    key = signer.SSlibKey.from_crypto(load_pem_public_key((tmp_path / "k.pub").read_bytes()))
+    key = SSlibKey.from_crypto(load_pem_public_key((tmp_path / "k.pub").read_bytes()))
     words = ("--policy", place / "policy", "--key", tmp_path / "k", "--keyid", key.keyid, "-o", tmp_path / "e.json")
     call("dsse", place / "bundle", *words)
-    envelope = dsse.Envelope.from_dict(json.loads((tmp_path / "e.json").read_text()))
+    envelope = Envelope.from_dict(json.loads((tmp_path / "e.json").read_text()))
     assert envelope.verify([key], 1)
     envelope.payload += b" "
     with pytest.raises(Exception, match=r"[Ss]ignature"):

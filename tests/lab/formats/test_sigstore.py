@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
-from cryptography.hazmat.primitives.serialization import Encoding
 
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.import_record import ImportRecord
@@ -22,7 +21,7 @@ from glasslog_lab.formats.dsse_keys import VerifyingKey
 from glasslog_lab.formats.import_result import Checked, Imported
 from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
 from glasslog_lab.formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
-from lab.formats.world import make_certificate, make_folder, make_statements
+from lab.formats.world import make_folder, make_statements
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 PUBLIC = VerifyingKey(KEY.public_key())
@@ -108,26 +107,3 @@ def test_spoilt_signature_of_a_file_is_refused(tmp_path: Path) -> None:
     for digest in ({"algorithm": "MD5", "digest": ""}, {"algorithm": "SHA2_256", "digest": "YQ=="}):
         with pytest.raises(OperatingError, match="IMPORT-05"):
             read(bundle(tmp_path / "b", messageSignature={**good, "messageDigest": digest}))
-
-
-def test_keyless_bundle_says_what_was_not_checked(tmp_path: Path) -> None:
-    """As GitHub's attestations are: a certificate of minutes, and an entry of a log or a timestamp."""
-    leaf = make_certificate("ci", KEY, ("fulcio", KEY)).public_bytes(Encoding.DER)
-    payload = json.dumps(
-        {
-            "_type": "https://in-toto.io/Statement/v1",
-            "subject": [{"name": "m", "digest": {"sha256": "ab" * 32}}],
-            "predicateType": "https://example.org/p/v1",
-            "predicate": {},
-        }
-    ).encode()
-    material: dict[str, Any] = {"certificate": {"rawBytes": b64encode(leaf).decode()}}
-    proofs: list[dict[str, Any]] = [{"tlogEntries": [{"logIndex": "1"}]}, {"timestampVerificationData": {}}]
-    for proof in proofs:
-        content = {"verificationMaterial": material | proof, "dsseEnvelope": make_envelope(payload, [KEY])}
-        imported = read(bundle(tmp_path / "b", **content))
-        assert (imported.checked, imported.statements) == (Checked.ENCLOSED, ())
-        assert any("Fulcio" in one for one in imported.unchecked)
-        assert imported.identities == ("lab@example.org, by its own claim",)
-    with pytest.raises(OperatingError, match="IMPORT-05"):
-        read(bundle(tmp_path / "b", verificationMaterial=material, dsseEnvelope=make_envelope(payload, [KEY])))

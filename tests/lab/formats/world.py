@@ -182,6 +182,15 @@ def make_folder(path: Path) -> Path:
     return path
 
 
+def pae(payload_type: str, payload: bytes) -> bytes:
+    """What a DSSE signature covers, as its specification defines it."""
+    return b"DSSEv1 %d %b %d %b" % (len(payload_type), payload_type.encode(), len(payload), payload)
+
+
+def sign(key: ec.EllipticCurvePrivateKey, message: bytes) -> bytes:
+    return key.sign(message, ec.ECDSA(hashes.SHA256()))
+
+
 def write_private(key: ec.EllipticCurvePrivateKey, path: Path) -> Path:
     path.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     return path

@@ -10,7 +10,6 @@ from hashlib import sha256
 from random import Random
 
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.hashes import SHA256
 
 from glasslog.encoding.statement import encode_statement
 from glasslog.predicates.dataset import Dataset
@@ -18,13 +17,14 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.autodetect import ImportOptions, detect, import_data
-from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope, pae
+from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope
 from glasslog_lab.formats.dsse_keys import VerifyingKey
 from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.oms import Manifest, Serialization, import_bundle, make_bundle, read_bundle
 from glasslog_lab.formats.safe_yaml import load_yaml
 from glasslog_lab.formats.sigstore import TrustedSigners
 from glasslog_lab.formats.to_attestations import make_attestations
+from lab.formats.world import pae, sign
 from system.fuzz.mutators import mutate_json
 from system.fuzz.target import Target, accepted
 
@@ -80,7 +80,7 @@ def _resign(data: bytes, rng: Random) -> bytes:
     try:
         value = json.loads(data)
         payload = mutate_json(base64.b64decode(value["dsseEnvelope"]["payload"]), rng)
-        signature = _key().sign(pae(INTOTO_PAYLOAD, payload), ec.ECDSA(SHA256()))
+        signature = sign(_key(), pae(INTOTO_PAYLOAD, payload))
         value["dsseEnvelope"]["payload"] = base64.b64encode(payload).decode()
         value["dsseEnvelope"]["signatures"][0]["sig"] = base64.b64encode(signature).decode()
     except ValueError, KeyError, TypeError, IndexError:
