@@ -44,10 +44,12 @@ from glasslog_lab.detection.watermark.key_setup import (
 )
 from glasslog_lab.detection.watermark.measurement_plan import (
     PROBABILITIES,
+    PROMPTS,
     SETTINGS,
     TEXTS,
     Plan,
     PlanGap,
+    add_prompts,
     choose_owner_weighting,
     read_plan,
 )
@@ -141,7 +143,7 @@ def init(  # noqa: PLR0913 - a command's options
         last = KeySetup.find_last(opened, request)
         is_new_secret = new_secret or last is None or not last.announced
         if is_new_secret:
-            _refuse_gaps(test_plan.list_gaps(chosen), waive)  # before the model runs, which may take hours
+            test_plan = _close_gaps(test_plan, chosen, opened, waive)  # before the model runs, which may take hours
         if test_plan.needs_probabilities or _gets_owner_weighting(test_plan, model, opened):
             test_plan = _prepare_plan(test_plan, model, root)
             if check_prepared(test_plan) != root and is_new_secret:
@@ -158,6 +160,24 @@ def init(  # noqa: PLR0913 - a command's options
     print_result(value, derived.describe(output, vault, plan, is_new=is_new), json=as_json)
 
 
+def _close_gaps(plan: Plan, use: Use, vault: Vault, waive: list[str] | None) -> Plan:
+    """Return a new plan, with prompts if it has only texts. Raises COINS-10 for other gaps that are not waived."""
+    gaps = [gap for gap in plan.list_gaps(use) if gap.waiver not in read_waivers(waive)]
+    others = [gap for gap in gaps if gap.part != PROMPTS]
+    if gaps == others or not plan.texts or _has_secret(plan, vault):
+        _refuse_gaps(gaps, waive)
+        return plan
+    _refuse_gaps(others, waive)
+    plan = add_prompts(plan)
+    print_error(f"wrote the openings of the texts into {plan.folder / PROMPTS}, for suspects that return only text")
+    return plan
+
+
+def _has_secret(plan: Plan, vault: Vault) -> bool:
+    """Return whether a plan has a key. It must not change then, or suspects could no longer be tested for that key."""
+    return any(setup.has_plan(plan) for setup in KeySetup.list_all(vault, "text"))
+
+
 def _refuse_gaps(gaps: list[PlanGap], waive: list[str] | None) -> None:
     """Raise COINS-10 for gaps that are not waived. A plan cannot be corrected once a key is served with it."""
     waivers = read_waivers(waive)
@@ -170,13 +190,10 @@ def _refuse_gaps(gaps: list[PlanGap], waive: list[str] | None) -> None:
 
 
 def _gets_owner_weighting(plan: Plan, model: str, vault: Vault) -> bool:
-    """Return whether a plan is a new one for text, which names no weighting and can get the stronger one (B20).
-
-    A plan that already has a key must not change, or suspects could no longer be tested for that key.
-    """
+    """Return whether a plan is a new one for text, which names no weighting and can get the stronger one (B20)."""
     if plan.inputs or plan.names_weighting or not _has_weights(model):
         return False
-    if any(setup.has_plan(plan) for setup in KeySetup.list_all(vault, "text")):
+    if _has_secret(plan, vault):
         print_error(
             f"the vault already has a secret for this plan, so it keeps the weighting {plan.settings.weighting}. For "
             f'the stronger one, copy the folder, and begin its {SETTINGS} with weighting = "{OWNER_WEIGHTING}"'

@@ -39,6 +39,9 @@ TOKENIZER, SETTINGS = "tokenizer.json", "plan.toml"
 PROBABILITIES = "probabilities.safetensors"
 FILE_BYTES_MAX = 256 << 20
 
+_OPENING_WORDS = 8
+_OPENING_CHARACTERS_MAX = 80  # some scripts have no spaces
+_OPENINGS_MAX = 1_000  # a text-only suspect is asked every prompt
 _SPACE = re.compile("[ \t\n]*")
 _FILES = {"texts": TEXTS, "prompts": PROMPTS, "inputs": INPUTS, "tokenizer": TOKENIZER, "probabilities": PROBABILITIES}
 _SETTINGS = ("window", "layers", "weighting", "skipped", "kept", "places", "length", "temperature")
@@ -149,6 +152,18 @@ def choose_owner_weighting(plan: Plan) -> Plan:
     path = plan.folder / SETTINGS
     settings = read_small(path, FILE_BYTES_MAX) if SETTINGS in plan.digests else b""
     write_atomically(path, add_owner_weighting(settings))
+    return read_plan(plan.folder)
+
+
+def add_prompts(plan: Plan) -> Plan:
+    """Write the opening of each text as a prompt of a plan that has none, and return the changed plan.
+
+    Raises as ``read_plan``, and FILE-08.
+    """
+    openings = (" ".join(text.split()[:_OPENING_WORDS])[:_OPENING_CHARACTERS_MAX] for text in plan.texts)
+    prompts = list(dict.fromkeys(openings))[:_OPENINGS_MAX]
+    lines = "".join(json.dumps(prompt) + "\n" for prompt in prompts)
+    write_atomically(plan.folder / PROMPTS, lines.encode())
     return read_plan(plan.folder)
 
 

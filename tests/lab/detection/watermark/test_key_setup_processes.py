@@ -21,6 +21,7 @@ import pytest
 
 from glasslog.crypto import merkle
 from glasslog.encoding.statement import decode_statement
+from glasslog.gate.rejections_and_waivers import make_waiver
 from glasslog.ledger.entry import HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT
@@ -287,12 +288,23 @@ def test_no_crash_enters_anything_twice(
 def test_a_plan_with_gaps_is_logged_only_with_the_waivers_that_its_refusal_names(network, folder) -> None:
     lab, words = network.labs[0], prepare(folder, "--without-institute")
     (folder / "plan" / "prompts.jsonl").unlink()
+    (folder / "plan" / "texts.jsonl").write_text('"The rain  in the hills fell for a week and a day"\n' * 2)
     (folder / "plan" / "plan.toml").unlink()
     before = len(list_said(lab, lab.name))
     status, _, said = run_command(f"{words} --node {lab.config_path}")
-    assert (status, "can never be tested" in said, "no reference models" in said) == (2, True, True)
+    assert (status, "no reference models" in said, (folder / "plan" / "prompts.jsonl").exists()) == (2, True, False)
     assert (len(list_said(lab, lab.name)), list(Vault.open(folder / "vault").names())) == (before, [])
 
     (option,) = re.findall(r"--waive [0-9a-f,]+", said)
     first = glasslog(f"{words} {option}", lab)
     assert glasslog(words, lab)["coins"] == first["coins"], "a plan that is announced needs no waiver"
+    assert (folder / "plan" / "prompts.jsonl").read_text() == '"The rain in the hills fell for a"\n'
+
+
+def test_a_plan_that_has_a_key_gets_no_prompts(network, folder) -> None:
+    lab, words = network.labs[0], prepare(folder, "--without-institute")
+    prompts = folder / "plan" / "prompts.jsonl"
+    prompts.rename(prompts.with_name("texts.jsonl"))
+    glasslog(f"{words} --waive {make_waiver('watermark plan', 'prompts.jsonl')}", lab)
+    status, _, said = run_command(f"{words} --new-secret --node {lab.config_path}")
+    assert (status, "can never be tested" in said, prompts.exists()) == (2, True, False)
