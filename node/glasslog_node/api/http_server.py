@@ -2,6 +2,8 @@
 
 An error in a connection ends only that connection, and every wait for a client is bounded. The limits are listed in
 specs/reference/http-api.md.
+
+Hypercorn is not used, because it was slower, and still held five stalled downloads after 35 seconds.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Detect a CSV file's separator, quoting and header from its start; ask the user if that is ambiguous (D17)."""
+"""Detect a CSV file's separator, quoting and header from its start; ask the user if that is ambiguous (D17).
+
+No library does this here, because the result defines a dataset's root and must never change. Add no further guess.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """Detect a weight file's format from its name and magic bytes, and pass the file to that format's reader (K6).
 
 A file whose name promises a format that its content does not have is refused.
+
+The readers are glasslog's own, because they define permanent digests, which a library's next release must not change.
 """
 
 from __future__ import annotations
