@@ -2,21 +2,12 @@
 
 from __future__ import annotations
 
-import codecs
 import json
 import os
 import re
-from contextlib import suppress
 from typing import Any, cast
 
-# Byte order marks that Windows editors and shells add. UTF-32's comes first because UTF-16's is its prefix.
-MARKS = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
+lazy import webencodings  # type: ignore[import-untyped]  # publishes no types
 
 _LINE = re.compile(r"line (\d+)")
 _CURLY = re.compile(
@@ -56,28 +47,40 @@ class TextError(ValueError):
         self.next_step = next_step
 
 
+def _decode(data: bytes) -> str:
+    """Decode UTF-8, or UTF-16 with a byte order mark, and drop the mark. Other bytes raise ``UnicodeDecodeError``."""
+    text: str
+    text, _encoding = webencodings.decode(data, webencodings.UTF8, errors="strict")
+    return text
+
+
 def decode_text(data: bytes) -> str:
     """Decode text by its byte order mark, or as UTF-8, and normalise line endings to U+000A.
 
     Raises:
-        TextError: the bytes are invalid in that encoding.
+        TextError: the bytes are invalid in that encoding, or include NUL.
     """
-    mark, encoding = next(((mark, encoding) for mark, encoding in MARKS if data.startswith(mark)), (b"", "utf-8"))
     try:
-        text = data[len(mark) :].decode(encoding)
+        text = _decode(data)
     except UnicodeDecodeError as error:
         line = 1 + error.object[: error.start].count(b"\n")
-        raise TextError(f"is not {encoding.upper()} in line {line}", "save it as UTF-8") from error
+        raise TextError(f"is not {error.encoding.upper()} in line {line}", "save it as UTF-8") from error
+    if "\0" in text:
+        fact = "has NUL characters: it is binary, UTF-32, or UTF-16 without a byte order mark"
+        raise TextError(fact, "save it as UTF-8")
+    return _unify_line_endings(text)
+
+
+def _unify_line_endings(text: str) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
 def in_utf8(data: bytes) -> bytes:
     """Convert text with a byte order mark to UTF-8 without one; return other data unchanged."""
-    for mark, encoding in MARKS:
-        if data.startswith(mark):
-            with suppress(UnicodeDecodeError):
-                return data[len(mark) :].decode(encoding).encode()
-    return data
+    try:
+        return _decode(data).encode()
+    except UnicodeDecodeError:
+        return data
 
 
 def plain_lines(data: bytes, size_max: int) -> bytes:
@@ -88,9 +91,10 @@ def plain_lines(data: bytes, size_max: int) -> bytes:
     if len(data) > size_max:
         return data
     try:
-        return decode_text(data).encode()
-    except ValueError:
+        text = _decode(data)  # NUL is kept: a passphrase may be any bytes
+    except UnicodeDecodeError:
         return data
+    return _unify_line_endings(text).encode()
 
 
 def trimmed_lines(data: bytes, size_max: int) -> bytes:

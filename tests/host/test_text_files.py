@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
+from glasslog_host.errors import OperatingError
+from glasslog_host.keys.key_files import read_private_file
+from glasslog_host.keys.passphrases import read_passphrase
 from glasslog_host.text_files import TextError, decode_text, parse_table, plain_lines
 
 TABLE = 'name = "Grüße"\nlanguages = ["de"]\n'
@@ -36,6 +41,9 @@ def test_a_table_is_read_however_it_was_saved(data: bytes) -> None:
         ("name = x\n", "is not TOML: Invalid value (at line 1, column 8)"),
         ('{"name": “x”}', "is not JSON: line 1 has typographic quotation marks"),
         ("a = 1\nb = '\xfc'\n".encode("latin-1"), "is not UTF-8 in line 2"),
+        ("a = 1\nb = 2\n".encode("utf-16")[:-1], "is not UTF-16-LE in line 2"),
+        ("a = 1\n".encode("utf-16-le"), "has NUL characters"),
+        ("a = 1\n".encode("utf-32"), "has NUL characters"),
         ("a = " + "[" * 5_000, "is not TOML"),
     ],
 )
@@ -50,3 +58,20 @@ def test_marks_and_line_ends_are_no_part_of_a_text() -> None:
     assert decode_text("a\r\nb\rc".encode("utf-16")) == "a\nb\nc"
     assert plain_lines("one\r\ntwo\r\n".encode("utf-16"), 99) == b"one\ntwo\n"
     assert plain_lines(b"\xff\r\n", 99) == b"\xff\r\n", "no text: whoever parses it says so"
+    assert plain_lines(b"a\0b\r\n", 99) == b"a\0b\n", "a passphrase with NUL still opens its keys"
+
+
+@pytest.mark.parametrize("encoding", ["utf-32", "utf-16-le"])
+def test_a_secret_in_another_encoding_is_refused_and_not_misread(tmp_path: Path, encoding: str) -> None:
+    path = tmp_path / "token"
+    path.touch(0o600)
+    path.write_bytes("123456\n".encode(encoding))
+    with pytest.raises(OperatingError, match="has NUL characters"):
+        read_private_file(path)
+
+
+def test_a_passphrase_in_utf32_is_refused_and_not_misread(tmp_path: Path) -> None:
+    path = tmp_path / "pin"
+    path.write_bytes("123456\n".encode("utf-32"))
+    with pytest.raises(OperatingError, match="is UTF-32"):
+        read_passphrase(path)

@@ -263,6 +263,9 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
         raise cannot_read(path, e, next_step) from e
     if len(data) > SECRET_FILE_BYTES_MAX or not data.isascii():
         raise OperatingError("KEY-04", f"{path} is not a key or token file")
+    if b"\0" in data:
+        fact = f"{path} has NUL characters: it is binary, UTF-32, or UTF-16 without a byte order mark"
+        raise OperatingError("KEY-04", fact, "save it as UTF-8")
     return data.decode("ascii")
 
 

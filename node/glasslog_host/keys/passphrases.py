@@ -6,6 +6,7 @@ authenticated with it. The derived key is cached per process and salt.
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 import secrets
@@ -138,10 +139,14 @@ def read_passphrase(path: Path) -> bytes:
     """Return the first line of a passphrase file.
 
     Raises:
-        OperatingError: PASS-03 it is empty, FILE-01 the file cannot be read, FILE-09 it is too large.
+        OperatingError: PASS-03 it is empty or UTF-32, FILE-01 the file cannot be read, FILE-09 it is too large.
     """
     # The mode is not checked: systemd grants access by an ACL, which shows up as group bits.
-    lines = plain_lines(read_small(path, _PASSPHRASE_BYTES_MAX), _PASSPHRASE_BYTES_MAX).split(b"\n")
+    data = read_small(path, _PASSPHRASE_BYTES_MAX)
+    # A passphrase may be any bytes, so no parser would notice this. A misread PIN uses up one of a token's tries.
+    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
+        raise OperatingError("PASS-03", f"{path} is UTF-32", "save it as UTF-8")
+    lines = plain_lines(data, _PASSPHRASE_BYTES_MAX).split(b"\n")
     return _check(lines[0], str(path))
 
 

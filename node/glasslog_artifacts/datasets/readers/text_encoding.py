@@ -1,7 +1,8 @@
 """Detect a text file's encoding and convert it to UTF-8 (specs/protocol/datasets.md, D17).
 
 A byte order mark or valid UTF-8 settles the encoding. Legacy code pages cannot be told apart, because each decodes any
-bytes, so the user must name one.
+bytes, so the user must name one. The rule defines dataset roots, so it uses the standard codecs: webencodings, which
+decodes all other text files, has no UTF-32 and reads ``latin-1`` as ``cp1252``.
 """
 
 from __future__ import annotations
@@ -14,11 +15,19 @@ from unicodedata import name as name_character
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers.source_files import ByteStream
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.text_files import MARKS, quote
+from glasslog_host.text_files import quote
 
 TEXT_HEAD_BYTES = 1 << 16  # inspected before a text is read
 
-_WIDE = tuple(encoding for _, encoding in MARKS[1:])
+# UTF-32's byte order mark comes first, because UTF-16's is its prefix.
+_MARKS = (
+    (codecs.BOM_UTF8, "utf-8"),
+    (codecs.BOM_UTF32_LE, "utf-32-le"),
+    (codecs.BOM_UTF16_LE, "utf-16-le"),
+    (codecs.BOM_UTF32_BE, "utf-32-be"),
+    (codecs.BOM_UTF16_BE, "utf-16-be"),
+)
+_WIDE = tuple(encoding for _, encoding in _MARKS[1:])
 _ANY = range(256)
 # Code pages, with the lead bytes of their common characters.
 _LEGACY = {
@@ -52,7 +61,7 @@ def read_utf8(
             read, if it does not decode.
     """
     head = stream.peek(TEXT_HEAD_BYTES)
-    bom, encoding = next((entry for entry in MARKS if head.startswith(entry[0])), (b"", ""))
+    bom, encoding = next((entry for entry in _MARKS if head.startswith(entry[0])), (b"", ""))
     if options.reading == 1:
         stream.read(len(bom) if encoding == "utf-8" else 0)
         return stream
