@@ -18,7 +18,7 @@ HOLDER = """
 import sys, time
 from pathlib import Path
 from glasslog_host.files import locks
-if sys.argv[2] == "sqlite":
+if sys.argv[2] == "filelock":
     locks._HAS_FLOCK = False
 with locks.hold_lock(Path(sys.argv[1]), wait=False):
     print("held", flush=True)
@@ -26,9 +26,9 @@ with locks.hold_lock(Path(sys.argv[1]), wait=False):
 """
 
 
-@pytest.mark.parametrize("way", ["flock", "sqlite"])
+@pytest.mark.parametrize("way", ["flock", "filelock"])
 def test_lock_is_one_processs_until_that_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str) -> None:
-    if way == "sqlite":
+    if way == "filelock":
         monkeypatch.setattr(locks, "_HAS_FLOCK", False)
     lock = tmp_path / "lock"
     command = [sys.executable, "-c", HOLDER, str(lock), way]
@@ -42,11 +42,11 @@ def test_lock_is_one_processs_until_that_ends(tmp_path: Path, monkeypatch: pytes
         assert lock.stat().st_size == 0
 
 
-def test_lock_in_a_folder_that_is_not_there_is_no_held_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lock_that_cannot_be_created_is_no_held_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(locks, "_HAS_FLOCK", False)
-    with pytest.raises(OSError, match="unable to open") as raised, locks.hold_lock(tmp_path / "none/lock", wait=True):
+    (tmp_path / "file").touch()
+    with pytest.raises((FileExistsError, NotADirectoryError)), locks.hold_lock(tmp_path / "file/lock", wait=True):
         pass
-    assert not isinstance(raised.value, BlockingIOError)
 
 
 @pytest.mark.parametrize("code", [errno.ENOSYS, errno.EOPNOTSUPP, errno.ENOLCK])

@@ -2,6 +2,9 @@
 
 Some file systems have no locks, such as Lustre that is mounted without ``flock``, or NFS without its lock service.
 That is ``NoLocksError``, and never a lock that another process holds. Each caller decides whether it can do without.
+
+Windows locks through filelock. Elsewhere ``flock`` is called directly, because callers lock files that are already
+open, some with shared locks, and a lock file must belong to the node's user even if root creates it.
 """
 
 from __future__ import annotations
@@ -9,9 +12,11 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Generator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
+
+lazy import filelock
 
 from glasslog_host.files.node_owner import open_or_create
 
@@ -22,7 +27,6 @@ except ImportError:  # Windows
 else:
     _HAS_FLOCK = True
 
-_FOREVER_SECONDS = 2e6  # seconds; SQLite counts milliseconds in 31 bits
 _UNSUPPORTED = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.ENOTSUP, errno.ENOLCK})
 
 
@@ -66,7 +70,7 @@ def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
         OSError: the file cannot be created.
     """
     if not _HAS_FLOCK:
-        with _hold_by_sqlite(path, wait=wait):
+        with _hold_on_windows(path, wait=wait):
             yield
         return
     descriptor = open_or_create(path, os.O_RDWR | os.O_CLOEXEC, 0o644)
@@ -79,20 +83,16 @@ def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
 
 
 @contextmanager
-def _hold_by_sqlite(path: Path, *, wait: bool) -> Generator[None]:
-    """Lock a file through SQLite, which has portable locking. The file stays empty."""
-    import sqlite3  # needed only on Windows
-
-    with ExitStack() as stack:
-        try:
-            timeout = _FOREVER_SECONDS if wait else 0
-            database = stack.enter_context(closing(sqlite3.connect(path, timeout=timeout, isolation_level=None)))
-            database.execute("BEGIN EXCLUSIVE")
-        except sqlite3.OperationalError as error:
-            if error.sqlite_errorcode == sqlite3.SQLITE_BUSY:
-                raise BlockingIOError(errno.EAGAIN, str(error), str(path)) from error
-            raise OSError(errno.EACCES, str(error), str(path)) from error
+def _hold_on_windows(path: Path, *, wait: bool) -> Generator[None]:
+    lock = filelock.FileLock(path, blocking=wait, preserve_lock_file=True)
+    try:
+        lock.acquire()
+    except filelock.Timeout as error:
+        raise BlockingIOError(errno.EAGAIN, "another process has locked it", str(path)) from error
+    try:
         yield
+    finally:
+        lock.release()
 
 
 def is_held(path: Path) -> bool:
