@@ -66,7 +66,7 @@ from glasslog_artifacts.datasets.index.index_location import (
 from glasslog_artifacts.datasets.index.kept_index import KeptIndex, OtherIndexError
 from glasslog_artifacts.datasets.index.stored_destination import check_destination, choose_default_secret
 from glasslog_artifacts.datasets.options import ReadOptions
-from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.digest_cache import open_user_cache
 from glasslog_artifacts.files.file_listing import reduced_gc
 from glasslog_artifacts.files.locations import Location, as_location, is_url
 from glasslog_host.advice import python_interface
@@ -338,7 +338,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     means = ExecutionOptions(
         jobs=jobs,
         scheduler=scheduler if scratch is None else None,  # its workers cannot see the scratch folder
-        cache=Cache(find_cache_folder()) if cache and scratch is None else None,
+        cache=open_user_cache() if cache and scratch is None else None,
         on_steps=on_progress or ignore_progress,
         report=on_note or ignore_note,
     )

@@ -31,7 +31,7 @@ from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts import runs
 from glasslog_api.publish.unintended_files import list_secrets, refuse_secrets
-from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.digest_cache import open_user_cache
 from glasslog_artifacts.files.file_listing import reduced_gc
 from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_artifacts.weights.attestation import (
@@ -234,7 +234,7 @@ class _Reader:
             refuse("MODEL-05", f"unknown reading version {self.reading}", f"choose from 1 to {newest_version().number}")
 
     def _make_options(self, location: Location) -> MeasureOptions:
-        cache = Cache(find_cache_folder()) if self.cache else None
+        cache = open_user_cache() if self.cache else None
         return {"cache": cache, "on_read": report_reading(location, self.on_progress)}
 
 

@@ -15,7 +15,7 @@ from glasslog_api.attest.attestation_lookup import LookupSources, read_file
 from glasslog_api.attest.dataset import index_dataset
 from glasslog_api.attest.references import References
 from glasslog_api.model_argument_resolution import report_reading
-from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.digest_cache import open_user_cache
 from glasslog_artifacts.files.locations import Location, Where, is_url, resolve
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.advice import fit_note
@@ -96,7 +96,7 @@ def measure_base(
         OperatingError: WEIGHTS-07 it has no tensors; as ``measure``.
     """
     on_read = report_reading(location, on_progress)
-    measured = measure(location, digests=["tensors"], cache=Cache(find_cache_folder()), on_read=on_read)
+    measured = measure(location, digests=["tensors"], cache=open_user_cache(), on_read=on_read)
     if measured.content_root is None:
         fact = f"{location.text} holds no weights that glasslog can read completely: {measured.no_root}"
         raise OperatingError("WEIGHTS-07", fact, f"name the {kind}'s folder, its weights file or hf://ORG/NAME")

@@ -32,7 +32,7 @@ from glasslog_api.publish.base_citation import choose_id, find_logged_model, is_
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.rules.requirements import split_name
 from glasslog_api.verify.search.proof_file import proof_name, read_proof
-from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.digest_cache import open_user_cache
 from glasslog_artifacts.files.locations import (
     Location,
     as_location,
@@ -186,7 +186,7 @@ class ModelCiter:
 
     def _hash(self, location: Location) -> bytes:
         on_read = report_reading(location, self.on_progress)
-        measured = measure(location, digests=["tensors"], cache=Cache(find_cache_folder()), on_read=on_read)
+        measured = measure(location, digests=["tensors"], cache=open_user_cache(), on_read=on_read)
         if measured.content_root is None:
             step = "give the model's attestation or its name instead"
             refuse("WEIGHTS-07", f"{location} has no content root: {measured.no_root}", step)

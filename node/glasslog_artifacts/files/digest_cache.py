@@ -22,6 +22,7 @@ from blake3 import blake3
 
 from glasslog_artifacts.files.file_listing import READ_ONLY, PlainKey
 from glasslog_host.files.file_io import HAS_MODES, NOFOLLOW, PLAIN
+from glasslog_host.files.user_folders import find_user_folder
 
 MAGIC = b"glasslog weights cache 3\n"  # increment whenever a reader's results change
 SETTLED_NS = 2_000_000_000  # the coarsest timestamp resolution in use (FAT)
@@ -32,13 +33,13 @@ _SUFFIX = ".digests"
 _WRITE_AND_WAIT = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
 
 
-def find_cache_folder() -> Path:
-    """Return the user's cache folder, under ``XDG_CACHE_HOME``, ``~/Library/Caches`` or ``~/.cache``."""
-    configured = Path(os.environ.get("XDG_CACHE_HOME", ""))
-    if configured.is_absolute():
-        return configured / "glasslog" / "weights"
-    home = Path.home()
-    return (home / "Library" / "Caches" if sys.platform == "darwin" else home / ".cache") / "glasslog" / "weights"
+def open_user_cache() -> Cache | None:
+    """Return the user's digest cache; None without a home folder, as in some containers."""
+    default = "~/Library/Caches" if sys.platform == "darwin" else "~/.cache"
+    folder = find_user_folder("XDG_CACHE_HOME", default)
+    if folder is None:
+        return None
+    return Cache(folder / "weights")
 
 
 def is_settled(key: PlainKey, started_ns: int) -> bool:

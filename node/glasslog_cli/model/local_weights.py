@@ -37,9 +37,9 @@ def read_weights(path: Location, *, main: str | None, follow: bool, cache: bool)
 
 
 def _open_cache(enabled: bool) -> Cache | None:
-    from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+    from glasslog_artifacts.files.digest_cache import open_user_cache
 
-    return Cache(find_cache_folder()) if enabled else None
+    return open_user_cache() if enabled else None
 
 
 def describe_tensor(tensor: Tensor) -> dict[str, object]:

@@ -210,7 +210,7 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     """Measure the suspect's fit to the outputs in the first file, and to those in the second if there is one."""
     from glasslog.predicates.base import Subject
     from glasslog.predicates.field_types import TENSORS
-    from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+    from glasslog_artifacts.files.digest_cache import open_user_cache
     from glasslog_artifacts.progress import show_steps
     from glasslog_lab.detection.watermark.keyless_measurement import (
         KeylessMeasurement,
@@ -234,7 +234,7 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     if not group.fits:
         fact = f"{quote(str(files[0]))} has no sampled token among the first {longest:,}"
         refuse("COINS-22", fact, "give outputs that were sampled, not decoded greedily")
-    cache = Cache(find_cache_folder())
+    cache = open_user_cache()
     return _Measurement(
         read,
         group,

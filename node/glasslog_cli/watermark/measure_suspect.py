@@ -238,7 +238,7 @@ def _measure(
     *,
     as_text: bool,
 ) -> Table:
-    from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+    from glasslog_artifacts.files.digest_cache import open_user_cache
     from glasslog_lab.detection.watermark.api_client import read_token
     from glasslog_lab.detection.watermark.measurement_plan import read_plan
     from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
@@ -253,7 +253,7 @@ def _measure(
             model=model,
             token=None if token is None else read_token(token),
             root=root,
-            cache=Cache(find_cache_folder()),
+            cache=open_user_cache(),
             note=print_error,
             steps=steps,
         ).measure()

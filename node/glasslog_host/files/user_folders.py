@@ -1,4 +1,9 @@
-"""Find glasslog's folder among the user's configuration, state or data."""
+"""Find glasslog's folder among the user's configuration, state, data or caches.
+
+platformdirs (4.17) would lose what users have stored. On Windows it ignores the XDG variables: its ``Windows``
+class does not read them, and its ``Unix`` class takes a path with a drive letter for a relative one. A recorded
+training run also needs the cache, and can import no library from glasslog's environment but blake3.
+"""
 
 from __future__ import annotations
 

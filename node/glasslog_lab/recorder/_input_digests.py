@@ -7,7 +7,7 @@ import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder, flush_writes, is_reusable
+from glasslog_artifacts.files.digest_cache import flush_writes, is_reusable, open_user_cache
 from glasslog_artifacts.files.file_listing import SMALL_BYTES, list_trusted_devices, lstat_all
 from glasslog_host.files.locks import hold_lock
 from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file
@@ -19,7 +19,7 @@ def hash_input(path: Path, locks: Path) -> FileDigest:
     The ranks of a job share the folder ``locks``. On each machine, one reads the file while the others wait.
     """
     file = path.resolve()  # a Hub snapshot has only links
-    cache = _find_cache()
+    cache = open_user_cache()
     [key] = lstat_all([file])
     if cache is None or key is None or file.stat().st_size < SMALL_BYTES:
         return hash_file(path)
@@ -39,11 +39,3 @@ def hash_input(path: Path, locks: Path) -> FileDigest:
         if is_flushed and lstat_all([file]) == [key]:
             cache.store(name, {"key": list(key), "digest": list(digest)})
         return digest
-
-
-def _find_cache() -> Cache | None:
-    """Return the user's digest cache; None without a home folder, as in some containers."""
-    try:
-        return Cache(find_cache_folder())
-    except RuntimeError:
-        return None

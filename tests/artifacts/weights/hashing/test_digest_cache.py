@@ -18,7 +18,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 import glasslog
 from glasslog_artifacts.files import digest_cache as cache_module
 from glasslog_artifacts.files import file_listing
-from glasslog_artifacts.files.digest_cache import MAGIC, Cache, find_cache_folder, is_reusable
+from glasslog_artifacts.files.digest_cache import MAGIC, Cache, is_reusable, open_user_cache
 from glasslog_artifacts.weights.attestation import make_model
 from glasslog_artifacts.weights.hashing import digest_cache
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
@@ -224,11 +224,25 @@ def test_limits_hold_without_a_look_at_all_records_for_each_new_one(
     assert looking.call_count <= 200 // 10
 
 
-def test_folder_is_the_users(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("XDG_CACHE_HOME", "/x")
-    assert find_cache_folder() == Path("/x/glasslog/weights")
-    monkeypatch.setenv("XDG_CACHE_HOME", "relative")
-    assert find_cache_folder().is_relative_to(Path.home())
+@pytest.mark.parametrize(
+    ("system", "variable", "home", "folder"),
+    [
+        ("linux", "/x", "/h", "/x/glasslog/weights"),
+        ("darwin", "/x", "/h", "/x/glasslog/weights"),
+        ("linux", "relative", "/h", "/h/.cache/glasslog/weights"),
+        ("darwin", "", "/h", "/h/Library/Caches/glasslog/weights"),
+        ("win32", "", "/h", "/h/.cache/glasslog/weights"),
+        ("linux", "", "relative", None),
+    ],
+)
+def test_folder_is_the_users(
+    monkeypatch: pytest.MonkeyPatch, system: str, variable: str, home: str, folder: str | None
+) -> None:
+    monkeypatch.setattr("glasslog_artifacts.files.digest_cache.sys", Mock(platform=system))
+    monkeypatch.setenv("XDG_CACHE_HOME", variable)
+    monkeypatch.setenv("HOME", home)
+    cache = open_user_cache()
+    assert (cache and str(cache.folder)) == folder
 
 
 class CacheMachine(RuleBasedStateMachine):
