@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperGroup
 
 from glasslog_cli.command_table import Entry, build_tree
-from glasslog_cli.option_parsing import read_plainly
+from glasslog_cli.plain_values import read_plainly
 from glasslog_cli.system_requirements import check_system
 
 _SETTINGS = {"help_option_names": ["-h", "--help"]}

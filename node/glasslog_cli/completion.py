@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from typing import Annotated, Literal
 
 import typer
+from typer.core import TyperOption
 
 from glasslog_cli.command_dispatch import load_command
 from glasslog_cli.command_table import build_tree
-from glasslog_cli.help_format import list_choices, list_spellings
+from glasslog_cli.help_format import list_choices, list_spellings, read_value_types
 from glasslog_cli.output import print_document
 
 # Each script completes file names when there is no candidate.
@@ -66,12 +67,15 @@ def list_candidates(words: Sequence[str]) -> dict[str, str]:
         found = {word: child.summary for word, child in entry.list_children().items()}
         found |= {"--help": "Show help."} if current.startswith("-") else {}
     elif entry.target and "--" not in rest:
-        parameters = [parameter for parameter in load_command(entry).params if not parameter.hidden]
-        options = [parameter for parameter in parameters if parameter.param_type_name == "option"]
+        loaded = load_command(entry)
+        parameters = [parameter for parameter in loaded.params if not parameter.hidden]
+        options = [parameter for parameter in parameters if isinstance(parameter, TyperOption)]
         pending = [option for option in options if rest and rest[-1] in option.opts and not option.is_flag]
         if pending or not current.startswith("-"):
             first_argument = [parameter for parameter in parameters if parameter not in options and not rest][:1]
-            found = {choice: "" for parameter in pending or first_argument for choice in list_choices(parameter)}
+            types = read_value_types(loaded)
+            for parameter in pending or first_argument:
+                found |= dict.fromkeys(list_choices(types[parameter.name]), "")
         else:
             for option in options:
                 found |= dict.fromkeys([list_spellings(option)[-1], *option.secondary_opts[:1]], option.help or "")

@@ -17,7 +17,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
 from glasslog_host.node_address import ConfiguredNode
 
 type Typed = Mapping[str, Any]
-"""The parameters that were given on the command line, by name and not yet converted."""
+"""The parameters that were given on the command line, by name, with paths as text."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,10 +6,12 @@ import inspect
 import re
 import sys
 import textwrap
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from pathlib import Path
-from typing import Any, NamedTuple, get_args, get_origin
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
+
+from typer.core import TyperArgument, TyperCommand, TyperOption
 
 from glasslog_cli.command_table import SECTIONS, Entry
 from glasslog_cli.output import colour, count_columns
@@ -91,23 +93,26 @@ def format_group(group: Entry) -> str:
 def format_usage(entry: Entry, parameters: Iterable[Any]) -> str:
     """Return a command's usage line."""
     arguments = [
-        _format_term(parameter) if parameter.required else f"[{_format_term(parameter)}]"
+        _format_argument(parameter) if parameter.required else f"[{_format_argument(parameter)}]"
         for parameter in parameters
-        if parameter.param_type_name == "argument"
+        if isinstance(parameter, TyperArgument)
     ]
     return " ".join(["Usage: glasslog", entry.name, "[OPTIONS]", *arguments])
 
 
-def format_command(entry: Entry, text: str, parameters: Sequence[Any], *, from_context: Collection[str]) -> str:
-    """Return a command's help. ``from_context`` holds parameter names."""
+def format_command(
+    entry: Entry, text: str, parameters: Sequence[Any], types: Mapping[str, object], *, from_context: Collection[str]
+) -> str:
+    """Return a command's help. ``types`` is from ``read_value_types``, and ``from_context`` holds parameter names."""
     summary, *details = inspect.cleandoc(text).split("\n\n")
     blocks = [_wrap(summary), _format_examples(entry), [format_usage(entry, parameters)], *map(_wrap, details)]
     visible = [parameter for parameter in parameters if not parameter.hidden]
-    is_long = sum(parameter.param_type_name == "option" for parameter in visible) > _UNGROUPED_MAX
+    is_long = sum(isinstance(parameter, TyperOption) for parameter in visible) > _UNGROUPED_MAX
     groups: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
     for parameter in visible:
-        about = _describe(parameter, from_context=parameter.name in from_context)
-        groups.setdefault(_find_heading(parameter, is_long=is_long), []).append((_format_term(parameter), about))
+        kind = types.get(parameter.name)  # --help is not in the command's signature
+        about = _describe(parameter, kind, from_context=parameter.name in from_context)
+        groups.setdefault(_find_heading(parameter, is_long=is_long), []).append((_format_term(parameter, kind), about))
     groups |= {heading: groups.pop(heading) for heading in _STANDARD_GROUPS if heading in groups}  # these come last
     terms = [len(term) for rows in groups.values() for term, _ in rows]
     width = max(length for length in terms if length <= _TERM_COLUMNS)
@@ -134,14 +139,30 @@ def list_spellings(option: Any) -> list[str]:  # noqa: ANN401 - a private type o
     return short[:1] + long[:1]
 
 
-def list_choices(parameter: Any) -> list[str]:  # noqa: ANN401 - as above
-    """Return the values that a parameter is restricted to, or nothing if it takes any value."""
-    choices: Iterable[object] = parameter.type_descriptor.choices or ()
-    return [str(choice.value if isinstance(choice, Enum) else choice) for choice in choices]
+def read_value_types(command: TyperCommand) -> dict[str, object]:
+    """Return the type of each parameter's values, such as ``Path`` for ``list[Path] | None``."""
+    assert command.callback is not None, "every command is made from a function"
+    hints = get_type_hints(command.callback)
+    types = dict[str, object]()
+    for name, parameter in inspect.signature(command.callback).parameters.items():
+        kind = hints.get(name, parameter.annotation)  # a generated command has only a signature
+        while get_origin(kind) in (Annotated, Union, list):
+            kind = get_args(kind)[0]
+        types[name] = kind
+    return types
+
+
+def list_choices(kind: object) -> list[str]:
+    """Return the values that a type is restricted to, or nothing if it takes any value."""
+    if get_origin(kind) is Literal:
+        return [str(choice) for choice in get_args(kind)]
+    if isinstance(kind, type) and issubclass(kind, Enum):
+        return [str(choice.value) for choice in kind]
+    return []
 
 
 def _find_heading(parameter: Any, *, is_long: bool) -> str:  # noqa: ANN401 - as above
-    if parameter.param_type_name == "argument":
+    if isinstance(parameter, TyperArgument):
         return "Arguments"
     if isinstance(parameter.rich_help_panel, str):
         return parameter.rich_help_panel
@@ -151,22 +172,24 @@ def _find_heading(parameter: Any, *, is_long: bool) -> str:  # noqa: ANN401 - as
     return next(standard, "Options") if is_long else "Options"
 
 
-def _format_term(parameter: Any) -> str:  # noqa: ANN401 - as above
-    if parameter.param_type_name == "argument":
-        name: str = parameter.metavar or parameter.name.upper()
-        return name.removesuffix("...") + ("" if parameter.nargs == 1 else "...")
+def _format_argument(argument: TyperArgument) -> str:
+    name = argument.metavar or argument.name.upper()
+    return name.removesuffix("...") + ("" if argument.nargs == 1 else "...")
+
+
+def _format_term(parameter: Any, kind: object) -> str:  # noqa: ANN401 - as above
+    if isinstance(parameter, TyperArgument):
+        return _format_argument(parameter)
     names = list_spellings(parameter)
     if parameter.is_flag:
         return ", ".join([*names, *parameter.secondary_opts[:1]])
-    kind = parameter.type_descriptor.annotation
-    kind = get_args(kind)[0] if get_origin(kind) is list else kind
     metavar = parameter.metavar or _METAVARS.get(names[-1]) or _METAVARS.get(kind)
     return f"{', '.join(names)} {metavar or names[-1].rpartition('-')[2].upper()}"
 
 
-def _describe(parameter: Any, *, from_context: bool) -> str:  # noqa: ANN401 - as above
+def _describe(parameter: Any, kind: object, *, from_context: bool) -> str:  # noqa: ANN401 - as above
     about, notes = parameter.help or "", list[str]()
-    if (choices := list_choices(parameter)) and not all(choice in about for choice in choices):
+    if (choices := list_choices(kind)) and not all(choice in about for choice in choices):
         notes.append(f"one of: {', '.join(choices)}")
     if parameter.min is not None or parameter.max is not None:
         bounds = (("at least", parameter.min), ("at most", parameter.max))
@@ -182,7 +205,7 @@ def _describe(parameter: Any, *, from_context: bool) -> str:  # noqa: ANN401 - a
         notes.append("repeatable")
     if parameter.envvar:
         notes.append(f"env: {parameter.envvar}")
-    if parameter.required and parameter.param_type_name == "option":
+    if parameter.required and isinstance(parameter, TyperOption):
         notes.append("required without a context" if from_context else "required")
     return f"{about} [{'; '.join(notes)}]".strip() if notes else about
 

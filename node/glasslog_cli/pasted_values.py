@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from pathlib import Path
 from typing import Any, cast
 
 # Parameters are recognised by their placeholders in the help, or else by their names. Free text is never among them.
@@ -16,10 +17,12 @@ _DIGEST = re.compile(r"(?:[a-z0-9-]+:)?[0-9a-f]{64}", re.ASCII | re.IGNORECASE)
 
 
 def clean_parameter(parameter: Any, value: object) -> object:  # noqa: ANN401 - a private type of Typer
-    """Return a parameter's unconverted value, or its values, trimmed. The name of an existing file is unchanged."""
+    """Return a parameter's value, or its values, trimmed. The name of an existing file is unchanged."""
     if isinstance(value, list | tuple):
         values = cast("list[object] | tuple[object, ...]", value)
         return type(values)(clean_parameter(parameter, item) for item in values)
+    if isinstance(value, Path):
+        return Path(str(clean_parameter(parameter, str(value))))
     if not isinstance(value, str) or os.path.lexists(value):
         return value
     if parameter.opts[0] not in _OPTIONS and not _PLACEHOLDERS.search(parameter.metavar or ""):

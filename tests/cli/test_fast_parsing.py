@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 import pytest
 import typer
 
-from glasslog_cli.option_parsing import read_plainly
+from glasslog_cli.plain_values import read_plainly
 
 
 class Colour(Enum):
