@@ -2,6 +2,10 @@
 
 Unlike the standard pool, it needs no ``__main__`` guard, its workers exit when their parent is killed, and the tasks of
 a dead worker still complete: they run in the parent.
+
+loky (3.7) cannot replace it. If a worker is killed while it sends a result, loky waits forever for the rest of the
+message, and only closing its private pipe ends the wait. A dataset's workers spend over 1% of their time sending.
+loky's workers also outlive a killed parent.
 """
 
 from __future__ import annotations
