@@ -11,6 +11,7 @@ loky's workers also outlive a killed parent.
 from __future__ import annotations
 
 import gc
+import logging
 import multiprocessing
 import multiprocessing.connection
 import os
@@ -91,9 +92,13 @@ class ProcessPool:
             self._report("a worker process died or could not start; continuing in a single process")
 
 
+def _warn(line: str) -> None:
+    logging.getLogger().warning("note: %s", line)
+
+
 @contextmanager
 def open_process_pool(
-    count: int, *, shared: object = None, report: Callable[[str], object] = lambda _line: None
+    count: int, *, shared: object = None, report: Callable[[str], object] = _warn
 ) -> Generator[ProcessPool | None]:
     """Start ``count`` worker processes and kill them on exit; yield None where processes cannot be started.
 

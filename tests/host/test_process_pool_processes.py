@@ -52,6 +52,12 @@ def test_dead_worker_is_reported_once_and_its_tasks_run_in_the_parent(how: str) 
     assert lines == ["a worker process died or could not start; continuing in a single process"]
 
 
+def test_dead_worker_is_reported_also_if_the_caller_takes_no_reports(caplog) -> None:
+    with open_process_pool(2) as pool:
+        assert pool.start(die_in_worker, os.getpid())() == os.getpid()
+    assert "a worker process died" in caplog.text
+
+
 def test_closing_kills_workers_in_the_middle_of_a_task() -> None:
     before = set(multiprocessing.active_children())
     with open_process_pool(2) as pool:

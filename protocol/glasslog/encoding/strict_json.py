@@ -38,6 +38,8 @@ def parse_json(text: str | bytes, read_digest: ReadDigest) -> Value:
     except UnicodeDecodeError as error:
         raise DecodeError("STMT-02", f"not UTF-8 at byte {error.start}") from None
     except json.JSONDecodeError as error:
+        if "\0" in error.doc:
+            raise DecodeError("STMT-02", "not JSON in UTF-8: it has NUL bytes, as UTF-16 and UTF-32 have") from None
         is_one_line = "\n" not in error.doc.strip()  # as in JSON Lines, whose own line numbers would be confused
         place = f"character {error.pos}" if is_one_line else f"line {error.lineno}"
         raise DecodeError("STMT-02", f"not JSON: {error.msg.lower().removesuffix(' at')} at {place}") from None

@@ -159,6 +159,8 @@ class Policy:
         """
         if len(data) > POLICY_BYTES_MAX:
             raise DecodeError("POLICY-01", f"the policy has {len(data)} bytes, at most {POLICY_BYTES_MAX} allowed")
+        if b"\0" in data:
+            raise DecodeError("POLICY-01", "it has NUL bytes, as text in UTF-16 or UTF-32 has; save it as UTF-8")
         if bad := _BAD_OCTET.search(data):
             raise DecodeError("POLICY-01", f"octet {data[bad.start()]:#04x} at byte {bad.start()} is not allowed")
         if data and not data.endswith(b"\n"):
