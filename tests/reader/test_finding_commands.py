@@ -144,7 +144,7 @@ def test_prov_says_that_an_examination_used_both(case: Story, ask: Ask) -> None:
 
 @pytest.mark.extended
 def test_page_and_print_have_all_that_is_told() -> None:
-    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
     pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     from glasslog_reader.reporting.html_page import render_page

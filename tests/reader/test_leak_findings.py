@@ -70,7 +70,7 @@ def test_the_drawing_shows_a_leak_findings_caveats(place: Path) -> None:
 @pytest.mark.extended
 @pytest.mark.parametrize("model", [root("student"), root("tuned"), None])
 def test_reports_give_the_caveats_on_their_first_page(model: bytes | None) -> None:
-    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
     pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     from glasslog_reader.reporting.html_page import render_page

@@ -110,7 +110,7 @@ def test_node_list_is_complete_and_has_nothing_for_labs_or_reports(tmp_path: Pat
     declared = [*project["dependencies"], *project["optional-dependencies"]["node"]]
     assert {canonicalize_name(Requirement(line).name) for line in declared} <= names
     assert list_missing(text) == set()
-    assert not names & {"pyarrow", "fonttools", "numpy", "dask", "huggingface-hub"}
+    assert not names & {"pyarrow", "typst", "numpy", "dask", "huggingface-hub"}
 
 
 def test_release_list_is_complete_and_has_none_of_our_tools(tmp_path: Path) -> None:

@@ -68,9 +68,9 @@ def find_direction(text: str) -> int:
     return 0
 
 
-def is_combining(character: str) -> bool:
-    """Return whether a character attaches to the preceding letter: a combining mark or a zero-width character."""
-    return character in UNSEEN or unicodedata.category(character) in ("Mn", "Mc", "Me")
+def spell_code_point(character: str) -> str:
+    """Return what is shown in place of a character that is unsafe, or that no font has."""
+    return f"⟨U+{ord(character):04X}⟩"
 
 
 def _visible(text: str) -> list[str]:
@@ -82,7 +82,7 @@ def _visible(text: str) -> list[str]:
         else:
             marks = marks + 1 if unicodedata.category(character) in ("Mn", "Me") else 0
             plain = character.isprintable() and character not in _BLANK and marks <= _MARKS_MAX
-        shown.append(character if plain else f"⟨U+{ord(character):04X}⟩")
+        shown.append(character if plain else spell_code_point(character))
     return shown
 
 

@@ -121,7 +121,7 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
 
 @pytest.mark.extended
 def test_file_name_says_what_is_written(folder: Path) -> None:
-    pytest.importorskip("fpdf", reason="needs fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="needs typst, of the extra `report`")
     pytest.importorskip("jinja2", reason="needs jinja2, of the extra `report`")
     for name, begin in (
         ("a.pdf", b"%PDF-"),
@@ -193,7 +193,7 @@ def test_statement_for_the_log_names_the_report(folder: Path) -> None:
 
 @pytest.mark.extended
 def test_pages_and_print_are_written(folder: Path) -> None:
-    pytest.importorskip("fpdf", reason="needs fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="needs typst, of the extra `report`")
     pytest.importorskip("jinja2", reason="needs jinja2, of the extra `report`")
     for form, begin in (("html", b"<!DOCTYPE html>"), ("pdf", b"%PDF-")):
         outputs: list[bytes] = []
@@ -286,6 +286,6 @@ def test_missing_renderer_names_the_extra(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "jinja2.py").write_text("raise ModuleNotFoundError(\"No module named 'jinja2'\", name='jinja2')\n")
     path = f"{tmp_path}:{os.environ.get('PYTHONPATH', '')}"
     done = glasslog_process(folder, "--replay", "bundle.zip", "--format", "html", "-o", "x.html", PYTHONPATH=path)
-    assert (done.returncode, "fpdf2" in done.stderr) == (2, True)
+    assert (done.returncode, "needs jinja2" in done.stderr) == (2, True)
     plain = glasslog_process(folder, "--replay", "bundle.zip", "--format", "json", "-o", "x.json", PYTHONPATH=path)
     assert plain.returncode == 0

@@ -121,7 +121,7 @@ def test_the_command_and_the_json_have_the_answer_of_assess(tell: Callable[[], S
 @pytest.mark.extended
 @pytest.mark.parametrize(("tell", "state"), CASES)
 def test_page_1_has_exactly_the_answer_of_assess(tell: Callable[[], Story], state: str, tmp_path: Path) -> None:
-    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
     pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     log, digest = write_log(tell(), tmp_path), root("student").hex()

@@ -30,7 +30,7 @@ def leak() -> ReportDocument:
 
 @pytest.fixture(scope="module")
 def printed(leak: ReportDocument) -> Any:
-    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     from glasslog_reader.reporting.pdf import render_pdf
 

@@ -25,7 +25,7 @@ from glasslog_reader.reporting.shared_wording import DRAWN_MAX, describe_date, r
 from support.claims_ledger import Said, Step, Story, names
 from support.reports import HOSTILE, report_story
 
-fpdf = pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
 pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
 pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
 

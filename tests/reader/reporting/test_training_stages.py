@@ -66,7 +66,7 @@ def list_names(datasets: Any) -> list[str]:
 
 
 def read_pages(document: ReportDocument) -> list[str]:
-    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     from glasslog_reader.reporting.pdf import render_pdf
 

@@ -10,27 +10,18 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from cli.investigate.test_audit_report import ASKED, glasslog
+from cli.investigate.test_audit_report import ASKED, glasslog, glasslog_process
 from glasslog.report import ReportDocument
-from glasslog_host.errors import OperatingError
 from glasslog_reader.reporting.safe_text import find_direction, isolate, show
-from glasslog_reader.reporting.typesetting import find_levels
 from reader.reporting.test_html_and_pdf import Page
 from support.claims_ledger import Story
 from support.command_line import Outcome
 from support.reports import report_story
 
-pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+typst = pytest.importorskip("typst", reason="PDFs of reports need typst, of the extra `report`")
 pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
-pytest.importorskip("uharfbuzz", reason="other scripts need uharfbuzz, of the extra `report`")
 pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
-
-from fontTools.ttLib import TTFont  # type: ignore[import-untyped]  # noqa: E402 - publishes no types; needs the above
-from fpdf.bidi import BidiParagraph  # noqa: E402 - needs what was asked for above
-from fpdf.enums import TextDirection  # noqa: E402 - needs what was asked for above
 
 from glasslog_reader.reporting import fonts  # noqa: E402 - needs what was asked for above
 from glasslog_reader.reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
@@ -46,10 +37,17 @@ HINDI = "क्षत्रिय श्रृंखला का प्रश�
 
 
 def find_font(letters: str) -> Path:
-    found, left = fonts.find_fonts(letters, ())
+    found, left = fonts.find_installed(letters)
     if left:
         pytest.skip(f"no font here has {letters}: apt-get install {PACKAGES[letters]}")
-    return Path(found[0])
+    return found[0]
+
+
+def find_family(family: str) -> Path:
+    for face in typst.Fonts(include_embedded_fonts=False).fonts():
+        if (face.family, face.style, face.weight, face.stretch) == (family, "normal", 400, 1):
+            return Path(face.path)
+    pytest.skip(f"the font {family} is not installed")
 
 
 @pytest.fixture(scope="module")
@@ -100,30 +98,18 @@ def find_right_edges(data: bytes, word: str) -> Iterator[float]:
 # --- direction --------------------------------------------------------------------------------------
 
 
-@given(st.text("abאبعب12٣+-,.:$% ()[]x!\u064e\u0301", min_size=1, max_size=20))
-def test_levels_are_those_of_another_hand(text: str) -> None:
-    base = TextDirection.RTL if find_direction(text) else TextDirection.LTR
-    assert find_levels(text)[1] == [one.embedding_level for one in BidiParagraph(text, base).get_characters()]
-
-
-def test_name_from_the_right_stays_whole_in_a_sentence() -> None:
-    plain, levels = find_levels(f"By {isolate('محمد 12')}, 2024")
-    assert plain == "By محمد 12, 2024"
-    assert levels[3:10] == [1, 1, 1, 1, 1, 2, 2]
-    assert not any(levels[10:]), "what follows is not drawn into it"
-    assert isolate("plain") == "plain"
+@pytest.mark.extended
+def test_name_from_the_right_stays_whole_in_a_sentence(arabic: Path) -> None:
+    data = render_pdf(report_story(Story(), examiners=("محمد 73", "49")), None, [arabic])
+    page = pdfium.PdfDocument(data)[0].get_textpage()
+    lefts = [page.get_charbox(page.search(word).get_next()[0])[0] for word in ("By", "73", "د", "49")]
+    assert lefts == sorted(lefts), "the name's number is at its left, and the next name is not drawn into it"
 
 
 def test_sentence_of_ours_is_not_turned_by_the_name_that_it_begins_with() -> None:
     assert find_direction("محمد says that the model was trained on it") == 0
     assert find_direction("GPT-4 هو نموذج لغوي كبير") == 1
     assert find_direction(f"»  {isolate(ARABIC)}") == 1
-    assert find_levels(isolate("محمد says so"))[1] == [3] * 4 + [2] * 8, "nor is it once it is isolated"
-
-
-@pytest.mark.extended
-def test_long_text_without_letters_has_a_direction() -> None:
-    assert set(find_levels("!" * 50_000 + "ع")[1]) == {1}
 
 
 # --- what has no width ------------------------------------------------------------------------------
@@ -217,7 +203,8 @@ def test_arabic_comes_back_as_text_and_is_set_from_the_right(arabic: Path) -> No
 def test_hindi_comes_back_as_text(hindi: Path) -> None:
     data = render_pdf(name_all(HINDI, question=HINDI, reply=HINDI.encode()), None, [hindi])
     text = squeeze("".join(read_pages(data)))
-    assert text.count(squeeze(HINDI)) >= 5
+    for word in ("क्षत्रिय", "प्रशिक्षण"):  # viewers copy the syllable with stacked marks in the second word twice
+        assert text.count(word) >= 5
     assert "⟨U+" not in text
 
 
@@ -230,16 +217,59 @@ def test_text_of_many_lines_goes_on_on_the_next_page(japanese: Path) -> None:
 
 
 @pytest.mark.extended
-def test_first_font_that_has_a_letter_prints_it(arabic: Path, tmp_path: Path) -> None:
-    given = []
-    for name in ("First", "Second"):
-        with TTFont(arabic, fontNumber=0) as font:
-            for record in font["name"].names:
-                record.string = name
-            font.save(tmp_path / f"{name}.ttf")
-        given.append(tmp_path / f"{name}.ttf")
-    data = render_pdf(report_story(Story(), question=ARABIC), None, given)
-    assert (b"+First" in data, b"+Second" in data) == (True, False)
+def test_first_font_that_has_a_letter_prints_it() -> None:
+    document = report_story(Story(), question=ARABIC)
+    given = [find_family("Amiri"), find_family("DejaVu Sans Mono")]
+    for order, expected in ((given, (True, False)), (given[::-1], (False, True))):
+        data = render_pdf(document, None, order)
+        assert (b"+Amiri" in data, b"+DejaVuSansMono" in data) == expected
+
+
+@pytest.mark.extended
+def test_font_with_the_name_of_the_built_in_one_adds_its_letters() -> None:
+    missing = set[str]()
+    data = render_pdf(report_story(Story(), question=f"{ARABIC} 日"), None, [find_family("DejaVu Sans")], missing)
+    assert missing == {"日"}
+    assert "التقرير" in read_pages(data)[0]
+
+
+@pytest.mark.extended
+def test_typst_markup_is_printed_as_it_was_written() -> None:
+    lines = [
+        '#panic("x") #read("report.typ") #pagebreak() ]; #{ "',
+        "= Title *bold* _slanted_ `raw` $x^2$ <summary-end> @label",
+        "- item \\u{41} \\ ~ -- --- ... 'single' // comment /* open",
+        'https://lab.example #link("https://lab.example")[here]',
+    ]
+    name = "#panic() *a* $b$ ]"
+    data = render_pdf(name_all(name, question=lines[0], reply="\n".join(lines).encode()))
+    text = squeeze("".join(read_pages(data)))
+    for line in lines:
+        assert squeeze(f"»{line}") in text
+    assert text.count(squeeze(name)) >= 6, "in tables, in the drawing and in words"
+    assert b"/URI" not in data
+    assert lines[0] in pdfium.PdfDocument(data).get_metadata_value("Title")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("piece", ["W", "! ", "( ", "‱", "々", "ぁ", "日。", "ب", "﷽"])
+def test_text_without_a_break_stays_within_the_margins(piece: str, japanese: Path) -> None:
+    text = (piece * 200).strip()
+    document = name_all(text[:80].strip(), question=text, reply=text.encode())
+    for page in pdfium.PdfDocument(render_pdf(document, None, [japanese, find_family("Amiri")])):
+        letters = page.get_textpage()
+        for at in range(letters.count_rects()):
+            left, _, right, _ = letters.get_rect(at)
+            assert 44 < left <= right < 552, "the margins are at 48 and 547 points"
+
+
+@pytest.mark.extended
+def test_long_table_has_every_row_and_repeats_its_header() -> None:
+    document = report_story(Story())
+    rows = [replace(document.not_checked[0], why=f"reason {number}.") for number in range(300)]
+    pages = read_pages(render_pdf(replace(document, not_checked=tuple(rows))))
+    assert re.findall(r"reason (\d+)\.", "".join(pages)) == [str(number) for number in range(300)]
+    assert all("What Why" in page for page in pages if re.search(r"reason \d", page))
 
 
 # --- the command ------------------------------------------------------------------------------------
@@ -270,7 +300,7 @@ def test_next_step_for_missing_letters_works_as_typed(bundle: Path, japanese: Pa
     assert done.returncode == 0
     assert done.stderr.startswith("REPORT-09 ")
     assert done.stderr.count("\n") == 1
-    assert re.search(r"\d+ Arabic, \d+ Japanese", done.stderr)
+    assert re.search(r"\d+ Arabic, \d+ Hiragana, \d+ CJK", done.stderr)
     assert "⟨U+0646⟩" in squeeze("".join(read_pages((bundle / "r.pdf").read_bytes())))
     options = shlex.split(done.stderr.rpartition("repeat the command with ")[2])
     again = replay(bundle, "-o", "r.pdf", *options)
@@ -280,33 +310,20 @@ def test_next_step_for_missing_letters_works_as_typed(bundle: Path, japanese: Pa
     assert "異議があります。" in text
 
 
-def test_machine_without_fonts_is_told_the_name_of_a_free_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fonts, "_FOLDERS", (str(tmp_path),))
-    (tmp_path / "broken.ttf").write_bytes(b"no font")
-    for letters, told in (
-        ("日本、", "3 letters appear in the PDF as code points, as none of its fonts has them: 2 Chinese, 1 signs"),
-        ("日本、", "install Noto Sans CJK SC, a free font, and name its file with --font"),
-        ("日本ご", "3 Japanese. Next: install Noto Sans CJK JP, a free font"),
-        ("عह", "install Noto Naskh Arabic and Noto Sans Devanagari, free fonts, and name their files with --font"),
-        ("བ", "1 letter appears in the PDF as a code point, as none of its fonts has it: 1 Tibetan"),
-    ):
-        assert told in str(fonts.describe_missing(letters))
+def test_characters_that_no_installed_font_has_are_named_by_script() -> None:
+    warning = str(fonts.describe_missing({"\U000105c0"}))  # of Unicode 16, which few fonts cover
+    assert warning.startswith("REPORT-09 ")
+    assert "install a font for Todhri" in warning
 
 
 @pytest.mark.extended
-def test_what_cannot_be_embedded_is_refused_with_the_cause(bundle: Path, arabic: Path) -> None:
-    (bundle / "cut.ttf").write_bytes(arabic.read_bytes()[:20_000])
-    for name, allowed in (("kept.ttf", 2), ("whole.ttf", 0x100)):
-        with TTFont(arabic, fontNumber=0) as font:
-            font["OS/2"].fsType = allowed
-            font.save(bundle / name)
+def test_unusable_font_is_refused_with_the_cause(bundle: Path, arabic: Path) -> None:
+    (bundle / "cut.ttf").write_bytes(arabic.read_bytes()[:200])
     for name, cause in (
-        ("policy", "REPORT-10 policy cannot be used as a font: it is not a TrueType or OpenType font"),
+        ("policy", "REPORT-10 policy is not a TrueType or OpenType font"),
         ("none.ttf", "FILE-01 none.ttf: no such file"),
         ("log", "FILE-01 log: is a directory"),
-        ("cut.ttf", "REPORT-10 cut.ttf cannot be used as a font: it cannot be read"),
-        ("kept.ttf", "REPORT-10 kept.ttf cannot be used as a font: its maker does not allow embedding"),
-        ("whole.ttf", "REPORT-10 whole.ttf cannot be used as a font: its maker allows embedding as a whole only"),
+        ("cut.ttf", "REPORT-10 cut.ttf is a damaged font"),
     ):
         done = replay(bundle, "-o", "refused.pdf", "--font", name)
         assert (done.returncode, done.stderr.count("\n")) == (2, 1)
@@ -314,51 +331,23 @@ def test_what_cannot_be_embedded_is_refused_with_the_cause(bundle: Path, arabic:
     assert not (bundle / "refused.pdf").exists()
 
 
+@pytest.mark.extended
+def test_pdf_is_the_same_in_any_process_time_zone_and_folder(bundle: Path, arabic: Path, tmp_path: Path) -> None:
+    renamed = tmp_path / "another name"
+    renamed.write_bytes(arabic.read_bytes())
+    request = ["--log", "log", *ASKED, "--reply", "reply.txt", "--bundle", "same.zip"]
+    assert glasslog_process(bundle, *request).returncode == 0
+    first = {"TZ": "Pacific/Kiritimati", "PYTHONHASHSEED": "1", "RAYON_NUM_THREADS": "1"}
+    second = {"TZ": "America/Adak", "PYTHONHASHSEED": "2", "SOURCE_DATE_EPOCH": "1", "TYPST_FONT_PATHS": "/usr/share"}
+    for folder, font, environment in ((bundle, arabic, first), (tmp_path, renamed, second)):
+        arguments = ["--replay", str(bundle / "same.zip"), "-o", "same.pdf", "--font", str(font)]
+        done = glasslog_process(folder, *arguments, **environment)
+        assert done.returncode == 0, done.stdout
+    assert (bundle / "same.pdf").read_bytes() == (tmp_path / "same.pdf").read_bytes()
+
+
 @pytest.mark.parametrize("name", ["r.html", "r.json"])
 def test_font_for_what_is_no_pdf_is_refused(bundle: Path, name: str) -> None:
     done = replay(bundle, "-o", name, "--font", "any.ttf")
     assert (done.returncode, done.stderr.count("\n")) == (2, 1)
     assert "REPORT-01 --font applies only to PDF" in done.stderr
-
-
-def test_font_of_many_weights_is_printed_in_the_regular_one(tmp_path: Path) -> None:
-    from fontTools.fontBuilder import FontBuilder  # type: ignore[import-untyped]  # publishes no types
-    from fontTools.pens.ttGlyphPen import TTGlyphPen  # type: ignore[import-untyped]  # publishes no types
-
-    pen = TTGlyphPen(None)
-    for move, point in ((pen.moveTo, (0, 0)), (pen.lineTo, (0, 500)), (pen.lineTo, (100, 500)), (pen.lineTo, (100, 0))):
-        move(point)
-    pen.closePath()
-    glyph = pen.glyph()
-    font = FontBuilder(1000, isTTF=True)
-    font.setupGlyphOrder([".notdef", "space", "one"])
-    font.setupCharacterMap({0x20: "space", 0x4E00: "one"})
-    font.setupGlyf({".notdef": TTGlyphPen(None).glyph(), "space": TTGlyphPen(None).glyph(), "one": glyph})
-    font.setupHorizontalMetrics({".notdef": (500, 0), "space": (500, 0), "one": (1000, 0)})
-    font.setupHorizontalHeader(ascent=800, descent=-200)
-    font.setupNameTable({"familyName": "Many", "styleName": "Thin"})
-    font.setupOS2(usWeightClass=100)
-    font.setupPost()
-    font.setupFvar([("wght", 100, 100, 900, "Weight")], [])
-    shifts = [(0, 0), (0, 0), (800, 0), (800, 0), *[(0, 0)] * 4]
-    from fontTools.ttLib.tables.TupleVariation import TupleVariation  # type: ignore[import-untyped]  # no types
-
-    font.setupGvar({"one": [TupleVariation({"wght": (0, 1, 1)}, shifts)]})
-    font.save(tmp_path / "many.ttf")
-    face = fonts.subset_font(tmp_path / "many.ttf", [0x4E00], tmp_path / "cut.ttf")
-    with TTFont(face.path) as made:
-        assert "fvar" not in made
-        assert made["glyf"][made.getBestCmap()[0x4E00]].xMax == 400, "300 of 800 on the way from 100 to 900"
-    assert not face.bold
-
-
-def test_font_without_outlines_is_refused(arabic: Path, tmp_path: Path) -> None:
-    with TTFont(arabic, fontNumber=0) as font:
-        for table in ("glyf", "CFF ", "CFF2"):
-            if table in font:
-                del font[table]
-        if "loca" in font:
-            del font["loca"]
-        font.save(tmp_path / "pictures.ttf")
-    with pytest.raises(OperatingError, match=r"REPORT-10 .* no outlines"):
-        fonts.subset_font(tmp_path / "pictures.ttf", [0x20], tmp_path / "cut.ttf")
