@@ -1,7 +1,7 @@
 /** Build `built/` from the sources: the page as one file and the verifier as one module. `--check` only compares. */
 
 import { createHash } from "node:crypto";
-import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build } from "esbuild";
 import { gzipSync, strToU8 } from "fflate";
@@ -37,7 +37,9 @@ function describeLicences(...bundles: BuildOutput[]): string {
   );
   const licences = [...new Set(folders)].sort().map((folder) => {
     const { name, version } = JSON.parse(read(`${folder}/package.json`));
-    return `${name} ${version}\n\n${read(`${folder}/LICENSE`).trim()}`;
+    const file = readdirSync(join(HERE, folder)).find((entry) => /^license(\.md)?$/i.test(entry));
+    if (!file) throw new Error(`${folder} has no licence file`);
+    return `${name} ${version}\n\n${read(`${folder}/${file}`).trim()}`;
   });
   return ["glasslog, under the Apache License 2.0, with these libraries:", ...licences].join("\n\n");
 }

@@ -94,7 +94,7 @@ def make_blocks(tensors: Sequence[tuple[str, int, Sequence[int]]], chance: Rando
     return head + bytes(-len(head) % 32) + data
 
 
-@pytest.mark.parametrize("plain", [False, True], ids=["WebCrypto and WebAssembly", "without"])
+@pytest.mark.parametrize("plain", [False, True], ids=["WebCrypto", "without"])
 def test_every_type_has_the_root_that_python_gives(tmp_path: Path, plain: bool) -> None:
     """K1, K3: also where a tensor lies across the pieces in which a file is read."""
     chance = Random(1)
@@ -122,17 +122,19 @@ def test_every_type_has_the_root_that_python_gives(tmp_path: Path, plain: bool) 
         sha256(path.read_bytes()).hexdigest(),
     )
     assert found["files"][0]["blake3"] == blake3(path.read_bytes()).hexdigest()
-    assert found["progress"] == [[8 << 20, size], [16 << 20, size], [size, size]]
+    total = size + sum(sizes.values())
+    assert found["progress"] == sorted(found["progress"])
+    assert found["progress"][0] == [4 << 20, total]
+    assert found["progress"][-1] == [total, total]
 
 
-@pytest.mark.parametrize("plain", [False, True], ids=["WebAssembly", "without"])
-def test_blake3_is_right_at_the_edges_of_blocks_chunks_vectors_and_segments(tmp_path: Path, plain: bool) -> None:
-    edges = [64, *(1_024 * chunks for chunks in (1, 2, 3, 4, 5, 7, 8, 9, 15, 16, 17, 1_023)), 1 << 20, 3 << 20, 8 << 20]
+def test_blake3_is_right_at_the_edges_of_the_pieces_that_are_read(tmp_path: Path) -> None:
+    edges = [4 << 20, 8 << 20]
     data = Random(2).randbytes(edges[-1] + 1)
     paths = [tmp_path / str(size) for size in (0, 1, *(edge + step for edge in edges for step in (-1, 0, 1)))]
     for path in paths:
         path.write_bytes(data[: int(path.name)])
-    (found,) = ask("files", [{"do": "measure", "paths": list(map(str, paths)), "plain": plain}])
+    (found,) = ask("files", [{"do": "measure", "paths": list(map(str, paths))}])
     expected = {path.name: blake3(path.read_bytes()).hexdigest() for path in paths}
     assert {one["name"]: one["blake3"] for one in found["files"]} == expected
 

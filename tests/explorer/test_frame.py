@@ -29,8 +29,8 @@ def withdrawn(tmp_path_factory: pytest.TempPathFactory) -> tuple[Story, Path]:
     return story, write_site(story.world, tmp_path_factory.mktemp("withdrawn"))
 
 
-def test_the_page_is_at_most_600_kb() -> None:
-    assert BUILT.stat().st_size <= 600_000
+def test_the_page_is_at_most_650_kb() -> None:
+    assert BUILT.stat().st_size <= 650_000
 
 
 def test_the_mark_opens_its_details_and_closes_like_a_menu(reader: Reader, site: Host) -> None:

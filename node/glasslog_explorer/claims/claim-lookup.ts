@@ -1,10 +1,10 @@
 /** Look up claims by ID, subject or reference, with caching and a limit per look-up (specs/protocol/claims.md, Q6). */
 
+import pLimit, { type LimitFunction } from "p-limit";
 import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
 import { isMap } from "../verifier/cbor.ts";
-import { Limiter } from "../verifier/limiter.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
@@ -81,11 +81,11 @@ interface Shared {
   /** For each files digest that was seen, in hexadecimal, one of the files by which its attestations can be found. */
   files: Map<string, Uint8Array>;
   isUncovered: boolean;
-  searches: Limiter;
+  searches: LimitFunction;
 }
 
 function startShared(): Shared {
-  return { computed: new Map(), files: new Map(), isUncovered: false, searches: new Limiter(SEARCHES_AT_ONCE) };
+  return { computed: new Map(), files: new Map(), isUncovered: false, searches: pLimit(SEARCHES_AT_ONCE) };
 }
 
 /** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
@@ -226,7 +226,7 @@ export class Claims {
   /** Return the raw hits. The caller must check `hasMore`. */
   find(query: Query, paging: Paging): Promise<SearchResult> {
     const key = JSON.stringify([query.by === "digest" ? { ...query, digest: toHex(query.digest) } : query, paging]);
-    return this.#searched.get(key, () => this.#shared.searches.run(() => this.#finder.find(query, paging)));
+    return this.#searched.get(key, () => this.#shared.searches(() => this.#finder.find(query, paging)));
   }
 
   /** Return the readable attestations of one kind that match a query. */

@@ -1,77 +1,106 @@
 /**
- * Compute the BLAKE3 digests of dropped files and their model's content root in one pass (K1, K3, K18).
+ * Compute the BLAKE3 digests of dropped files and their model's content root (K1, K3, K18).
  *
- * A file and each of its tensors are cut into segments. The segments that begin in one window of the file are one
- * task, so the work spreads over any number of workers, and memory does not grow with the file.
+ * Each file is one task, and so is each large tensor or run of small tensors. Workers run the tasks side by side, and
+ * memory does not grow with the file.
  */
 
 import { sha256 } from "@noble/hashes/sha2.js";
+import { createBLAKE3 } from "hash-wasm";
 import { type Sentence, say } from "../sentences.ts";
-import { compare, concat, equal, join, toHex, utf8 } from "../verifier/bytes.ts";
+import { compare, concat, equal, toHex, utf8 } from "../verifier/bytes.ts";
 import { encode } from "../verifier/cbor.ts";
 import { leafHash, root } from "../verifier/merkle.ts";
-import { hashSegment, joinSegments, SEGMENT_BYTES } from "./blake3.ts";
 import { attempt, FileError, PIECE_BYTES, readBytes, readPieces } from "./file-reader.ts";
 import type { InspectedFile } from "./file-types.ts";
 import { findStandard, groupShards, listNames, type ShardGrouping } from "./shards.ts";
 import type { FileDigests, LocalModel, NamedFile, Progress } from "./types.ts";
 
 const DOMAIN = utf8("glasslog/tensor/v1\0");
-const WINDOW_BYTES = 8 << 20;
+/** Neighbouring tensors are read together up to this size, because each read has a fixed cost. */
+const BATCH_BYTES = 8 << 20;
 /** Files that the commands may read tensors from, and this page does not. */
 const OTHER_WEIGHTS = /\.(?:pt[hl]?|bin|ckpt|jit|onnx|h5|hdf5|keras|msgpack|np[yz]|tflite|pb|pkl|joblib|distcp)$/i;
 /** The commands give a pipeline one root over all its components (K21). */
 const PIPELINE = /^model_index\.json$|^\d+_\w+\/[^/]+\.(?:safetensors|bin)$/;
 
-/** Segment number `place` of a file or tensor. `begin` and `end` count from the start of the task's data. */
-type Segment = [begin: number, end: number, place: number, isOnly: boolean];
+/** The bytes of a file or tensor. */
+interface Range {
+  begin: number;
+  end: number;
+}
 
+/** Ranges to hash, which count from the start of `data`. A single range covers all of it. */
 export interface HashTask {
   data: Blob;
-  segments: Segment[];
+  ranges: Range[];
 }
 
-/** Return the result of each segment; null if the data cannot be read. */
-export async function hashWindow({ data, segments }: HashTask): Promise<Uint8Array[] | null> {
-  const bytes = await attempt(() => readBytes(data, 0, data.size));
-  if (bytes instanceof FileError) return null;
-  return segments.map(([begin, end, place, isOnly]) => hashSegment(bytes.subarray(begin, end), place, isOnly));
+/** Return the digest of each range; null if the data cannot be read. `advance` is told the number of bytes just read. */
+export async function hashRanges(
+  { data, ranges }: HashTask,
+  advance: (bytes: number) => void,
+): Promise<Uint8Array[] | null> {
+  const hasher = await createBLAKE3();
+  const digests = await attempt(async () => {
+    if (ranges.length > 1) {
+      const bytes = await readBytes(data, 0, data.size);
+      advance(bytes.length);
+      return ranges.map(({ begin, end }) => hasher.init().update(bytes.subarray(begin, end)).digest("binary"));
+    }
+    for await (const piece of readPieces(data, PIECE_BYTES)) {
+      hasher.update(piece);
+      advance(piece.length);
+    }
+    return [hasher.digest("binary")];
+  });
+  return digests instanceof FileError ? null : digests;
 }
 
-/** A task, and where to store each of its results. */
-interface Window {
+/** Ranges of a file that one task hashes. The first of them is number `first` among the file's digests. */
+interface Batch extends Range {
   file: InspectedFile;
-  start: number;
-  segments: Segment[];
-  targets: Uint8Array[][];
+  first: number;
+  ranges: Range[];
 }
 
-/** Read the files once, in a worker. Each of `hashers` runs one task at a time, and `progress` counts bytes. */
+/** Hash the files, in a worker. Each of `hashers` runs one task at a time, and `progress` counts bytes. */
 export async function computeDigests(
   given: NamedFile[],
   progress: Progress,
-  hashers: readonly (typeof hashWindow)[] = [hashWindow],
+  hashers: readonly (typeof hashRanges)[] = [hashRanges],
 ): Promise<FileDigests> {
   const grouping = await groupShards(given);
   const { files, notes } = grouping;
   const modelFiles = new Set(grouping.models.flat());
-  const plans = files.filter(({ isUnreadable }) => !isUnreadable).map((file) => plan(file, modelFiles.has(file)));
-  const all = plans.reduce((sum, { file }) => sum + file.file.size, 0);
-  const [queue, failed] = [plans.flatMap(({ windows }) => windows).values(), new Set<InspectedFile>()];
+  const readable = files.filter(({ isUnreadable }) => !isUnreadable);
+  // Whole files take longest, so they start first.
+  const batches = [
+    ...readable.map(batchFile),
+    ...readable.filter((file) => modelFiles.has(file)).flatMap(batchTensors),
+  ];
+  const all = batches.reduce((sum, { begin, end }) => sum + end - begin, 0);
   let done = 0;
-  const work = async (hash: typeof hashWindow) => {
-    for (const { file, start, segments, targets } of queue) {
-      const end = start + segments.reduce((last, [, end]) => Math.max(last, end), 0);
-      const values = failed.has(file) ? null : await hash({ data: file.file.slice(start, end), segments });
-      if (!values) failed.add(file);
-      for (const [at, value] of values?.entries() ?? []) (targets[at] ?? [])[segments[at]?.[2] ?? 0] = value;
-      done += Math.min(WINDOW_BYTES, file.file.size - start);
-      progress(done, all);
+  const advance = (bytes: number) => {
+    done += bytes;
+    progress(done, all);
+  };
+
+  // Each file's own digest comes first, then those of its tensors.
+  const digests = new Map(readable.map((file) => [file, [] as Uint8Array[]]));
+  const queue = batches.values();
+  const work = async (hash: typeof hashRanges) => {
+    for (const batch of queue) {
+      const results = digests.get(batch.file);
+      if (!results) continue; // another part of the file could not be read
+      const values = await hash(makeTask(batch), advance);
+      if (!values) digests.delete(batch.file);
+      for (const [at, value] of values?.entries() ?? []) results[batch.first + at] = value;
     }
   };
   await Promise.all(hashers.map(work));
-  const read = plans.filter(({ file }) => !failed.has(file));
-  const digests = new Map(read.map(({ file, results }) => [file, results.map((values) => joinSegments(join(values)))]));
+
+  const failed = readable.filter((file) => !digests.has(file));
   const { sentences, ...models } = describeModels(grouping, digests);
   const others = [...digests.keys()].filter(({ holds, index, note, isMedia }) => !holds && !index && !note && !isMedia);
   if (others[0]) sentences.push(say("site.file.other", { count: others.length, name: others[0].name }));
@@ -82,26 +111,33 @@ export async function computeDigests(
     }),
     ...models,
     isMedia: files.length > 0 && files.every(({ isMedia }) => isMedia),
-    notes: [...notes, ...[...failed].map(({ name }) => say("site.file.fault.unreadable", { name })), ...sentences],
+    notes: [...notes, ...failed.map(({ name }) => say("site.file.fault.unreadable", { name })), ...sentences],
   };
 }
 
-/** Cut a file into tasks. `results` will have the segments' results: the file's first, then each tensor's. */
-function plan(file: InspectedFile, withTensors: boolean) {
-  const windows: Window[] = [];
-  const last = Math.max(0, file.file.size - 1);
-  for (let start = 0; start <= last; start += WINDOW_BYTES) windows.push({ file, start, segments: [], targets: [] });
-  const ranges = [{ begin: 0, end: file.file.size }, ...((withTensors && file.holds?.tensors) || [])];
-  const results = ranges.map(({ begin, end }) => {
-    const values: Uint8Array[] = [];
-    for (let at = begin, place = 0; at < end || !place; at += SEGMENT_BYTES, place++) {
-      const { start, segments, targets } = windows[Math.floor(Math.min(at, last) / WINDOW_BYTES)] as Window;
-      segments.push([at - start, Math.min(at + SEGMENT_BYTES, end) - start, place, end - begin <= SEGMENT_BYTES]);
-      targets.push(values);
+function batchFile(file: InspectedFile): Batch {
+  const range = { begin: 0, end: file.file.size };
+  return { ...range, file, first: 0, ranges: [range] };
+}
+
+function batchTensors(file: InspectedFile): Batch[] {
+  const batches: Batch[] = [];
+  for (const [place, tensor] of (file.holds?.tensors ?? []).entries()) {
+    const { begin, end } = tensor;
+    const last = batches.at(-1);
+    if (last && begin >= last.end && end - last.begin <= BATCH_BYTES) {
+      last.ranges.push(tensor);
+      last.end = end;
+    } else {
+      batches.push({ begin, end, file, first: 1 + place, ranges: [tensor] });
     }
-    return values;
-  });
-  return { file, windows, results };
+  }
+  return batches;
+}
+
+function makeTask(batch: Batch): HashTask {
+  const ranges = batch.ranges.map(({ begin, end }) => ({ begin: begin - batch.begin, end: end - batch.begin }));
+  return { data: batch.file.file.slice(batch.begin, batch.end), ranges };
 }
 
 /** Return the models in the files, and choose one. Several count as one if their content roots are equal (K8). */

@@ -1,4 +1,10 @@
-/** Parse JSON strictly, for headers and shard indexes: no duplicate keys, exact integers (K16). */
+/**
+ * Parse JSON strictly, for headers and shard indexes: no duplicate keys, exact integers (K16).
+ *
+ * No library is used, because the result must equal that of the commands. lossless-json 4.3.4 accepts a duplicate key
+ * if both values are equal, as in `{"dtype":"U8","dtype":"U8"}`, and does not call `onDuplicateKey` for it. The page
+ * would then give a content root to a file that the commands refuse.
+ */
 
 import { FileError, requireValid } from "./file-reader.ts";
 

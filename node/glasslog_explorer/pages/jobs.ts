@@ -5,8 +5,6 @@ import { element, plainText } from "./dom.ts";
 import type { Jobs, Message } from "./worker.ts";
 
 declare const WORKER_CODE: string;
-/** A helper has two tasks at a time, so that it reads one while it hashes the other. */
-const TASKS_PER_HELPER = 2;
 
 type Result<Name extends keyof Jobs> = Awaited<ReturnType<Jobs[Name]>>;
 
@@ -40,14 +38,11 @@ export function runJob<Name extends keyof Jobs>(
       running.add(worker);
     };
     const ports = Array.from({ length: helpers }, () => {
-      const channels = Array.from({ length: TASKS_PER_HELPER }, () => new MessageChannel());
-      start(
-        null,
-        channels.map(({ port1 }) => port1),
-      );
-      return channels.map(({ port2 }) => port2);
+      const { port1, port2 } = new MessageChannel();
+      start(null, [port1]);
+      return port2;
     });
-    start({ job, input }, ports.flat());
+    start({ job, input }, ports);
   });
   return result.finally(() => stopJobs(workers));
 }

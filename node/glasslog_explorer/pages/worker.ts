@@ -1,6 +1,6 @@
 /** A web worker that reads dropped files, so that the page stays responsive. It does one job, or helps with one. */
 
-import { computeDigests, computeSha256, type HashTask, hashWindow } from "../files/digests.ts";
+import { computeDigests, computeSha256, type HashTask, hashRanges } from "../files/digests.ts";
 import { computeFingerprint } from "../files/fingerprint.ts";
 import { readProof } from "../files/proof.ts";
 
@@ -10,18 +10,25 @@ const PROGRESS_MS = 100;
 export type Jobs = typeof JOBS;
 export type Message<Result> = { done: number; all: number } | { result: Result } | { error: string };
 
+/** What a helper sends while it works on a task, and at its end. */
+type HelperMessage = { bytes: number } | { digests: Uint8Array[] | null };
+
 /** Each port leads to a helper, and carries one task at a time. */
-function toHasher(port: MessagePort): typeof hashWindow {
-  return (task) =>
+function toHasher(port: MessagePort): typeof hashRanges {
+  return (task, advance) =>
     new Promise((resolve) => {
-      port.onmessage = ({ data }) => resolve(data);
+      port.onmessage = ({ data }: MessageEvent<HelperMessage>) => {
+        if ("bytes" in data) advance(data.bytes);
+        else resolve(data.digests);
+      };
       port.postMessage(task);
     });
 }
 
 function help(port: MessagePort): void {
+  const send = (message: HelperMessage) => port.postMessage(message);
   port.onmessage = ({ data }: MessageEvent<HashTask>) =>
-    hashWindow(data).then((values) => port.postMessage(values), fail);
+    hashRanges(data, (bytes) => send({ bytes })).then((digests) => send({ digests }), fail);
 }
 
 function fail(error: unknown): void {

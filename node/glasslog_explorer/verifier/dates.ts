@@ -38,7 +38,7 @@ function isDay(text: string): boolean {
 /** Reads date proofs. The served list is only a hint about where to look. */
 export class DateProofReader {
   readonly #tree: Tree;
-  readonly #list = new Cache<null, DateList | null>(1);
+  readonly #list = new Cache<"list", DateList | null>(1);
   readonly #votes = new Cache<number, (LocatedLeaf & Vote)[]>(BUNDLES_MAX);
 
   constructor(tree: Tree) {
@@ -46,7 +46,7 @@ export class DateProofReader {
   }
 
   list(): Promise<DateList | null> {
-    return this.#list.get(null, async () => readList(await this.#tree.source.read("dates/list", LIST_BYTES_MAX)));
+    return this.#list.get("list", async () => readList(await this.#tree.source.read("dates/list", LIST_BYTES_MAX)));
   }
 
   /** Return the declarations by which a quorum follows the clock rule in the height that begins there, if any. */

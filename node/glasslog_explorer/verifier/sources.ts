@@ -1,7 +1,7 @@
 /** Read a copy's files from a URL (specs/protocol/auditing.md, Over HTTP; P7) or from local files. */
 
+import pLimit from "p-limit";
 import { join, toHex } from "./bytes.ts";
-import { Limiter } from "./limiter.ts";
 import { Refusal } from "./refusal.ts";
 import type { Condense, Source } from "./types.ts";
 
@@ -31,11 +31,11 @@ export class TooLongError extends Refusal {}
 export function webSource(url: string, limits: Partial<WebLimits> = {}): Source {
   const within = { ...LIMITS, ...limits };
   const base = url.replace(/\/*$/, "/");
-  const requests = new Limiter(within.inFlight);
+  const requests = pLimit(within.inFlight);
   const read = async (path: string, limit: number | Condense, bypassCache = false) => {
     const cache = bypassCache ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
     const get = () => request(base, path, limit, cache, within);
-    return requests.run(() =>
+    return requests(() =>
       get().catch(async (error) => {
         if (!(error instanceof TransientError)) throw error;
         await new Promise((go) => setTimeout(go, within.pause));

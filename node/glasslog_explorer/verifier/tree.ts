@@ -54,7 +54,7 @@ export class Tree {
   readonly root: Uint8Array;
   readonly #full = new Cache<string, Tile>(KEPT_BYTES_MAX, (tile) => tile.bytes + WIDTH * 256);
   /** The partial tiles, by level. They are read once: a mirror removes them as the log grows. */
-  readonly #edge = new Cache<null, Tile[]>(1);
+  readonly #edge = new Cache<"edge", Tile[]>(1);
 
   constructor(source: Source, checkpoint: Checkpoint) {
     this.source = source;
@@ -112,7 +112,7 @@ export class Tree {
   async #tile(level: Level, index: number): Promise<Tile> {
     const height = level === "entries" ? 0 : level;
     if (index === this.#partial(height).index) {
-      return (await this.#edge.get(null, () => this.#readEdge()))[height] ?? NOTHING;
+      return (await this.#edge.get("edge", () => this.#readEdge()))[height] ?? NOTHING;
     }
     return this.#full.get(tilePath(level, index), async () => {
       const [above, tile] = await Promise.all([this.#hashes(height + 1, bundleOf(index)), this.#read(level, index)]);

@@ -25,7 +25,7 @@ interface Question {
   files?: [string, string][];
   /** A file that goes away after so many reports of progress; of a comparison, before it begins. */
   gone?: [string, number];
-  /** From this question on, the browser has neither WebCrypto nor WebAssembly. */
+  /** From this question on, the browser has no WebCrypto. */
   plain?: boolean;
   dtype?: string;
   /** Log index, author and statement of each fingerprint. */
@@ -87,7 +87,7 @@ async function take(question: Question) {
 
 const ANSWERS = {
   async measure(question: Question) {
-    if (question.plain) for (const name of ["crypto", "WebAssembly"]) Object.defineProperty(globalThis, name, { value: undefined });
+    if (question.plain) Object.defineProperty(globalThis, "crypto", { value: undefined });
     const [given, progress] = [await open(question), [] as [number, number][]];
     const { model, files, ...rest } = await computeDigests(given, (done, all) => {
       if (progress.push([done, all]) === question.gone?.[1]) rmSync(question.gone[0]);
