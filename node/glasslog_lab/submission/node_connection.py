@@ -50,7 +50,7 @@ class NodeConnection(SubmissionClient):
         except ValueError as error:
             fact = f"{hide_login(address.url)} is not a valid address: {error}"
             raise OperatingError("CLIENT-03", fact, "give http://HOST:PORT") from error
-        if not isinstance(transport, httpx2.BaseTransport | None):
+        if transport is not None and not issubclass(type(transport), httpx2.BaseTransport):
             fact = f"the transport is a {type(transport).__module__}.{type(transport).__name__}"
             raise OperatingError("CLIENT-03", fact, "give a transport of httpx2, which has the same interface as httpx")
         self._http = ConnectionPool(address.url, transport=transport)
