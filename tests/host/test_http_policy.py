@@ -129,7 +129,13 @@ def test_an_error_names_the_proxy_only_if_it_was_used(listed, is_direct, monkeyp
 
 
 @pytest.mark.parametrize(
-    "address", ["socks5://me:hunter2@127.0.0.1:1", '"http://me:hunter2@127.0.0.1:1"', "http://me:hunter2#@127.0.0.1:1"]
+    "address",
+    [
+        "socks5://me:hunter2@127.0.0.1:1",
+        '"http://me:hunter2@127.0.0.1:1"',
+        "http://me:hunter2#@127.0.0.1:1",
+        "http://hunter2:1/x@127.0.0.1:1",
+    ],
 )
 def test_a_proxy_variable_that_cannot_be_used_is_named_without_its_password(client, address, monkeypatch):
     monkeypatch.setenv("ALL_PROXY", address)

@@ -23,7 +23,6 @@ NO_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 _LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=64)
 _LOGIN_IN_URL = re.compile(r"(?<=://)[^/]*@")
-_PROXY_ERRORS = (ImportError, ValueError, httpx2.InvalidURL)
 
 
 class ProxySettingError(ValueError):
@@ -51,13 +50,11 @@ def open_client(tls: ssl.SSLContext, transport: httpx2.BaseTransport | None, *, 
     Raises:
         ProxySettingError: a proxy variable cannot be used.
     """
+    uses_proxies = transport is None and not is_direct
+    if uses_proxies and (unusable := find_unusable_proxy()) is not None:
+        raise unusable
     no_cookies = CookieJar(DefaultCookiePolicy(allowed_domains=[]))
-    try:
-        return httpx2.Client(
-            verify=tls, transport=transport, trust_env=not is_direct, limits=_LIMITS, cookies=no_cookies
-        )
-    except _PROXY_ERRORS as error:
-        raise (find_unusable_proxy() or error) from None  # httpx2's text may quote the proxy's password
+    return httpx2.Client(verify=tls, transport=transport, trust_env=uses_proxies, limits=_LIMITS, cookies=no_cookies)
 
 
 @contextmanager
@@ -70,21 +67,30 @@ def open_unix_transport(address: str) -> Generator[httpx2.HTTPTransport]:
 
 
 def find_unusable_proxy() -> ProxySettingError | None:
-    """Return the error for a proxy variable that httpx2 rejects, if there is one."""
-    for scheme, address in getproxies().items():
-        if scheme not in ("http", "https", "all"):
-            continue
+    """Return the error for a proxy variable that cannot be used, if there is one. It does not quote the value."""
+    proxies = getproxies()
+    if "*" in proxies.get("no", "").replace(" ", "").split(","):
+        return None
+    for scheme in ("http", "https", "all"):
+        names = [name for name in os.environ if name.lower() == f"{scheme}_proxy"] or [f"{scheme}_proxy"]
+        unset = f"unset {' '.join(names)}"
         try:
-            httpx2.HTTPTransport(proxy=address if "://" in address else f"http://{address}", verify=NO_TLS)
-        except _PROXY_ERRORS as error:
-            names = [name for name in os.environ if name.lower() == f"{scheme}_proxy"] or [f"{scheme}_proxy"]
-            if isinstance(error, ImportError):
-                step = f"install the Python package socksio, or unset {' '.join(names)}"
-                return ProxySettingError(f"{names[0]} names a SOCKS proxy", step)
-            step = "write http://[USER:PASSWORD@]HOST:PORT, without quotation marks and with a URL-encoded password, "
-            step += f"or unset {' '.join(names)}"
-            return ProxySettingError(f"{names[0]} is not the address of an HTTP proxy", step)
+            _check_proxy(proxies.get(scheme, ""))
+        except ImportError:
+            return ProxySettingError(f"{names[0]} names a SOCKS proxy", f"install the package socksio, or {unset}")
+        except ValueError, httpx2.InvalidURL:
+            form = "http://[USER:PASSWORD@]HOST:PORT, without spaces or quotation marks and with a URL-encoded password"
+            return ProxySettingError(f"{names[0]} is not the address of an HTTP proxy", f"write {form}, or {unset}")
     return None
+
+
+def _check_proxy(address: str) -> None:
+    if not address:
+        return
+    url = httpx2.URL(address if "://" in address else f"http://{address}")
+    if "@" in address and not url.userinfo:
+        raise ValueError("a slash in the password would make the login a host and a port")
+    httpx2.HTTPTransport(proxy=url, verify=NO_TLS)
 
 
 def find_proxy(url: httpx2.URL) -> str | None:

@@ -19,7 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from cryptography.x509.verification import Criticality, ExtensionPolicy, Policy, PolicyBuilder, Store, VerificationError
 
 from glasslog_host.files.file_io import read_small
-from glasslog_host.text_files import on_one_line
+from glasslog_host.text_files import in_utf8, on_one_line
 from glasslog_lab.strict_json import refusal
 
 _ROOTS_BYTES_MAX = 16 << 20
@@ -46,7 +46,7 @@ def read_certificate(data: bytes, where: str) -> x509.Certificate:
 def read_roots(path: Path) -> list[x509.Certificate]:
     """Read the certificates in a PEM file, or raise OperatingError IMPORT-10 or FILE-nn."""
     try:
-        return x509.load_pem_x509_certificates(read_small(path, _ROOTS_BYTES_MAX))
+        return x509.load_pem_x509_certificates(in_utf8(read_small(path, _ROOTS_BYTES_MAX)))
     except (ValueError, TypeError) as error:
         raise refusal(
             "IMPORT-10", str(path), "contains no PEM certificate", "give the root certificates as PEM"

@@ -174,7 +174,7 @@ def read_public_key(path: Path) -> VerifyingKey:
     Raises:
         OperatingError: FILE-01 on a read error; IMPORT-09 if the file has no usable public key.
     """
-    data = read_small(path, _KEY_BYTES_MAX)
+    data = in_utf8(read_small(path, _KEY_BYTES_MAX))
     for read in _PUBLIC_READERS:
         with suppress(ValueError, TypeError, UnsupportedAlgorithm):
             return check_public(read(data), str(path))
@@ -198,7 +198,7 @@ def read_private_key(path: Path) -> PrivateKey:
     Raises:
         OperatingError: FILE-01 on a read error; EXPORT-04 if the key is encrypted or unsupported.
     """
-    data = read_small(path, _KEY_BYTES_MAX)
+    data = in_utf8(read_small(path, _KEY_BYTES_MAX))
     key = _load_private(data)
     if key is None:
         what, step = describe_key(data, path) or ("not a private key in PEM or DER", None)

@@ -19,7 +19,7 @@ from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import collect_bom
 from glasslog_lab.formats.dsse import dump_json, make_envelope
-from glasslog_lab.formats.dsse_keys import PrivateKey, VerifyingKey, check_public
+from glasslog_lab.formats.dsse_keys import PrivateKey, VerifyingKey, check_public, read_private_key, read_public_key
 from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.intoto import (
     PROVENANCE_TYPE,
@@ -32,7 +32,7 @@ from glasslog_lab.formats.intoto import (
 from glasslog_lab.formats.parsing import Cursor
 from glasslog_lab.formats.to_attestations import make_attestations
 from glasslog_lab.strict_json import load_json
-from lab.formats.world import change, make_statements, model_statement, pae, run_statement
+from lab.formats.world import change, make_statements, model_statement, pae, run_statement, write_private, write_public
 
 PRIVATE: list[PrivateKey] = [
     ec.generate_private_key(ec.SECP256R1()),
@@ -331,3 +331,11 @@ def test_verification_summary_is_read_and_spoilt_ones_are_refused() -> None:
     ):
         with pytest.raises(OperatingError, match="IMPORT-05"):
             check_summary(Cursor("v", load_json(change(data, path, value), "v")))
+
+
+def test_keys_that_were_saved_as_utf16_are_read(tmp_path) -> None:
+    key = ec.generate_private_key(ec.SECP256R1())
+    files = write_private(key, tmp_path / "key"), write_public(key, tmp_path / "key.pub")
+    for file in files:
+        file.write_bytes(file.read_text().encode("utf-16"))
+    assert read_private_key(files[0]).public_key() == read_public_key(files[1]).public == key.public_key()
