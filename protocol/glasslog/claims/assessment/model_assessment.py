@@ -11,25 +11,26 @@ from glasslog.claims.assessment.answer.model_answer import Caveats, ModelFacts, 
 from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
-from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_flags, select_notices
+from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, select_notices
+from glasslog.claims.assessment.model_state import examine
 from glasslog.claims.assessment.model_summary import Answer, answer_about
 from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
 from glasslog.claims.disputes.headline import Headline, write_headline
-from glasslog.claims.disputes.result_weighing import WeighedResults, find_model, weigh_for_headline
+from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.run_history import find_stage, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, list_mentions
 from glasslog.claims.index.weight_derivations import derive_start, derives
 from glasslog.claims.index.weights_attribution import find_cited
-from glasslog.claims.lineage.lineage import Lineage, Node, follow, follow_contents, trace
+from glasslog.claims.lineage.lineage import Lineage, Node, follow, follow_contents
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.lineage.usage_terms import Terms, list_terms
 from glasslog.claims.rules.rule_engine import Case
 from glasslog.claims.rules.verdicts import ClaimsResult, Judgement, check_cases
-from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
+from glasslog.claims.verdict.release_status import ReleaseStatus
 from glasslog.ledger.timestamps import Date, day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -173,12 +174,9 @@ def assess(
     Raises:
         ProtocolError: as ``trace``.
     """
-    claims = claims.effective()
-    lineage = trace(claims, root, publisher=publisher)
-    claims = claims.trusting([lineage.publisher or ""])
+    examined = examine(claims, root, publisher)
+    claims, lineage, results = examined.claims, examined.lineage, examined.results
     own = claims.by(lineage.publisher or "")
-    model = find_model(claims, lineage.publisher, root)
-    results = weigh_for_headline(claims, model)
     contents = follow_contents(own, root)
     cases = _list_cases(own, report, lineage, contents, results)
     documented = tuple((requirement, requirement.check(own, contents)) for requirement in profile)
@@ -213,17 +211,15 @@ def assess(
     caveats = Caveats(doubts, recency.find_date_to_state(report, claims.now))
     if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
         return replace(assessment, answer=write_unknown(judgement, root, caveats, is_pinned=bool(pins)))
-    statuses = list_statuses(claims, lineage.publisher or "", root)
     cards = list_cards(claims, lineage, terms, listed, results, training)
-    flags = list_flags(claims, lineage, statuses, results)
-    facts = ModelFacts(model, lineage, terms, training, results, cards, flags)
+    facts = ModelFacts(examined, terms, training, cards)
     return replace(
         assessment,
-        headline=write_headline(claims, model, results, report.date),
+        headline=write_headline(claims, examined.model, results, report.date),
         answer=write_answer(claims, judgement, facts, caveats),
         cards=cards,
-        notices=select_notices(flags),
-        statuses=tuple(statuses),
+        notices=select_notices(examined.flags),
+        statuses=tuple(examined.statuses),
     )
 
 

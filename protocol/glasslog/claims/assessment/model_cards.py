@@ -429,6 +429,16 @@ def list_flags(
             for result in _list_contaminated(claims, lineage)
         ),
     ]
+    return _sort_flags(found)
+
+
+def list_dataset_flags(claims: Claims, status: ReleaseStatus, results: WeighedResults) -> list[Notice]:
+    """Return all flags on a dataset: the objections to its attestation, and adverse results."""
+    objections = [flag for objection in status.objections for flag in _flag(claims, objection)]
+    return _sort_flags([*objections, *_flag_results(claims, results)])
+
+
+def _sort_flags(found: Sequence[tuple[str, str, tuple[int, ...]]]) -> list[Notice]:
     kinds: dict[str, dict[str, Notice]] = {kind: {} for kind in _FLAGS}
     for kind, sentence, indices in found:
         kinds[kind].setdefault(sentence, Notice(kind, say(f"site.status.{kind}"), sentence, indices))

@@ -1,4 +1,4 @@
-"""Decide a model's state, and assemble the rows of its answer (AN1, AN2). This adds no rule to the assessment."""
+"""Assemble the heading and the rows of a model's answer (AN1, AN2). This adds no rule to the assessment."""
 
 from __future__ import annotations
 
@@ -18,12 +18,11 @@ from glasslog.claims.assessment.answer.source_rows import (
 )
 from glasslog.claims.assessment.answer.training_row import TrainingRow
 from glasslog.claims.assessment.answer.work_names import WorkNames, format_title
-from glasslog.claims.assessment.model_cards import Card, Notice
+from glasslog.claims.assessment.model_cards import Card
+from glasslog.claims.assessment.model_state import ExaminedModel
 from glasslog.claims.assessment.training_summary import Training
-from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.lineage.declared_bases import LoggedWork
-from glasslog.claims.lineage.lineage import Lineage
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.rules.verdicts import Judgement
 from glasslog.ledger.timestamps import format_timestamp
@@ -35,22 +34,16 @@ class ModelFacts:
     """What an assessment found about a model.
 
     Attributes:
-        model: The model, as the assessed author logged it. It has no author if nobody claims it.
-        lineage: That author's lineage of it.
+        examined: Its lineage, results and flags.
         terms: The licences and terms of use in that lineage.
         training: The stages in that lineage.
-        results: The weighed findings and replays.
         cards: Its cards (Q16).
-        flags: All its flags (Q17).
     """
 
-    model: LoggedWork
-    lineage: Lineage
+    examined: ExaminedModel
     terms: Mapping[bytes, Terms]
     training: Training
-    results: WeighedResults
     cards: Sequence[Card]
-    flags: Sequence[Notice]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,27 +64,28 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts, caveat
 
     The facts are complete: an assessment stops with an error if a limit would leave out an entry that can flag it.
     """
-    model = facts.model
-    sources = DeclaredSources(facts.lineage, facts.training)
-    names = WorkNames(model, [*sources.list_works(), *list_tested_works(model, facts.results)])
-    results = ResultRows(claims, model, facts.results, names)
-    training = TrainingRow(claims, model, facts.lineage, facts.results)
+    examined = facts.examined
+    model, lineage, flags = examined.model, examined.lineage, examined.flags
+    sources = DeclaredSources(lineage, facts.training)
+    names = WorkNames(model, [*sources.list_works(), *list_tested_works(model, examined.results)])
+    results = ResultRows(claims, model, examined.results, names)
+    training = TrainingRow(claims, model, lineage, examined.results)
     cards = {card.key: card for card in facts.cards}
 
-    flagging = {index for flag in facts.flags for index in flag.indices}
-    other_claims = list_other_claims(claims, model, facts.lineage, flagging)
+    flagging = {index for flag in flags for index in flag.indices}
+    other_claims = list_other_claims(claims, model, lineage, flagging)
     of_same_weights = {index for item in other_claims for index in item.indices}
-    reasons = list_reasons(claims, facts.flags, results, of_same_weights)
-    reasons += describe_remaining_release(claims, model, facts.flags)
+    reasons = list_reasons(claims, flags, results, of_same_weights)
+    reasons += describe_remaining_release(claims, model, flags)
     unstated: list[AnswerItem] = []
     if model.author is None:
         reasons.append(make_item([say("answer.why.unclaimed")]))
     else:
-        unstated = list_unstated(facts.lineage, sources, cards, facts.terms, facts.training, has_run=training.has_run)
-    state = _decide_state(facts, caveats)
+        unstated = list_unstated(lineage, sources, cards, facts.terms, facts.training, has_run=training.has_run)
+    state = examined.state.doubting(caveats.doubts).state
     if state == "unknown":
         reasons += [make_item([doubt]) for doubt in caveats.doubts]
-    failed_rules, failed_names = list_failed_rules(judgement, facts.flags)
+    failed_rules, failed_names = list_failed_rules(judgement, flags)
 
     rows: dict[RowKey, list[AnswerItem]] = {
         "why": reasons,
@@ -124,18 +118,6 @@ def write_unknown(judgement: Judgement, root: bytes, caveats: Caveats, *, is_pin
         reasons += [make_item([doubt]) for doubt in caveats.doubts]
     heading = _write_heading("unknown", LoggedWork.of(root, None).name, judgement, caveats, ())
     return ModelAnswer("unknown", heading, (make_row("why", reasons),), say("answer.caveat"))
-
-
-def _decide_state(facts: ModelFacts, caveats: Caveats) -> State:
-    kinds = {flag.kind for flag in facts.flags}
-    if "withdrawn" in kinds:
-        return "withdrawn"
-    if kinds:
-        return "flagged"
-    # Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
-    if facts.model.author is None or caveats.doubts:
-        return "unknown"
-    return "not-flagged"
 
 
 def _write_heading(state: State, name: str, judgement: Judgement, caveats: Caveats, failed: Sequence[str]) -> str:
