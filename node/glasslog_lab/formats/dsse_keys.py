@@ -24,6 +24,7 @@ lazy from securesystemslib.signer import CryptoSigner, Signature, SSlibKey
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small, write_atomically
+from glasslog_host.text_files import in_utf8
 from glasslog_lab.strict_json import refusal
 
 _MAKE_ONE = ""  # use the default next step of EXPORT-04
