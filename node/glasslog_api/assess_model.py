@@ -176,9 +176,10 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
             publisher = select_publisher(claims, report, root, publisher)
             required = PROFILES.get(profile or "", ())
             write = partial(assessing.assess, claims, report, root, required, publisher=publisher, files=weights.files)
-            recency = _find_recency(view, report, at, max_age)
+            recency = find_recency(view, report, at, max_age)
             assessment = write(recency=recency)
-            if at is None and assessment.status == 0 and _has_unwitnessed_refusal(view, assessment, examiners):
+            judged = [status.work.index for status in assessment.statuses]
+            if at is None and assessment.status == 0 and has_unwitnessed_refusal(view, judged, examiners):
                 recency = replace(recency, has_unwitnessed_refusal=True)
                 assessment = write(recency=recency)
             authors = filter(None, [assessment.lineage.publisher])
@@ -192,7 +193,8 @@ def _find_witnessed(view: LogView) -> WitnessedLog:
     return view.lookup.witnessed if view.indexed else view.witnessed
 
 
-def _find_recency(view: LogView, report: Report, at: int | None, max_age: float | None) -> Recency:
+def find_recency(view: LogView, report: Report, at: int | None, max_age: float | None) -> Recency:
+    """Return what the reader knows about the entries that its copy may lack."""
     if at is not None:
         return Recency(is_past=True)
     if report.verdict is not Verdict.INTACT:
@@ -204,12 +206,12 @@ def _find_recency(view: LogView, report: Report, at: int | None, max_age: float 
     return Recency(now=time.time(), max_age=max_age, witnessed_at=witnessed_at)
 
 
-def _has_unwitnessed_refusal(view: LogView, assessment: assessing.Assessment, trust: Sequence[str]) -> bool:
+def has_unwitnessed_refusal(view: LogView, releases: Sequence[int], trust: Sequence[str]) -> bool:
     """Return whether the entries beyond the witnessed checkpoint refuse a release, as they do for ``verify`` (N10)."""
     if not _find_witnessed(view).unread:
         return False
-    for status in assessment.statuses:
-        entry = view.signed.entry(status.work.index)
+    for index in releases:
+        entry = view.signed.entry(index)
         assert entry is not None, "the signed log extends the witnessed one"
         store = VerdictStore(view.signed, [entry], entry.author_key, trust=trust)
         claims = store.claims.with_examiners(store.name_authors(trust))

@@ -235,6 +235,7 @@ COMMANDS: Words = {
         {
             "search": ("Find all attestations about a model or digest.", ".log.search:command"),
             "list": ("List entries by author, date and type.", ".log.list_entries:command"),
+            "register": ("Write all releases, datasets and withdrawals as tables.", ".log.register:command"),
             "submit": ("Submit attestations to your node.", ".log.submit:command"),
             "prove": ("Fetch the inclusion proof of an entry.", ".log.prove:command"),
             "receipt": ("Collect the validators' SCITT receipts for an entry.", ".log.receipt:command"),

@@ -157,6 +157,7 @@ DEFAULTS: Mapping[str, Decisions] = {
         "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("config")), unless=("allowlist",)),
     },
     "log search": _READING,
+    "log register": _READING,
     "monitor": {"log": LOG.when(unless=("allowlist",)), "policy": POLICY.when(unless=("allowlist",))},
     "model assess": _READING,
     "model lineage": _READING,

@@ -313,6 +313,11 @@ class LogView(ExitStack):
         self.seconds = time.monotonic() - start
         return report
 
+    @property
+    def audited_part(self) -> WitnessedLog:
+        """The part of the copy that ``audit`` reads. Nothing of it is verified yet."""
+        return self._find_audited_part()[0]
+
     def _find_audited_part(self) -> tuple[WitnessedLog, ProtocolError | OperatingError | None]:
         """Return the part that the policy's witnesses cosigned, or else the whole log and why they did not."""
         whole = WitnessedLog(self._open_source())

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from glasslog_api.pin.models import pin
     from glasslog_api.pin.result import PinResult
     from glasslog_api.publish.release import Publication, publish
+    from glasslog_api.register.register import RegisterResult, register
     from glasslog_api.verify.model import verify
     from glasslog_api.verify.result import VerificationError, VerifiedModel
     from glasslog_api.version import __version__ as __version__
@@ -59,6 +60,7 @@ __all__ = [
     "PinResult",
     "Publication",
     "ReadOptions",
+    "RegisterResult",
     "VerificationError",
     "VerifiedModel",
     "WithdrawResult",
@@ -69,6 +71,7 @@ __all__ = [
     "lineage",
     "pin",
     "publish",
+    "register",
     "verify",
     "withdraw",
 ]
@@ -85,6 +88,7 @@ if not TYPE_CHECKING:  # type checkers use the imports above, and so still repor
             "glasslog_api.pin.models": ["pin"],
             "glasslog_api.pin.result": ["PinResult"],
             "glasslog_api.publish.release": ["Publication", "publish"],
+            "glasslog_api.register.register": ["RegisterResult", "register"],
             "glasslog_api.verify.model": ["verify"],
             "glasslog_api.verify.result": ["VerificationError", "VerifiedModel"],
             "glasslog_api.version": ["__version__"],

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import os
 import stat
-import sys
 from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from functools import cache
@@ -22,7 +21,7 @@ from blake3 import blake3
 
 from glasslog_artifacts.files.file_listing import READ_ONLY, PlainKey
 from glasslog_host.files.file_io import HAS_MODES, NOFOLLOW, PLAIN
-from glasslog_host.files.user_folders import find_user_folder
+from glasslog_host.files.user_folders import find_cache_folder
 
 MAGIC = b"glasslog weights cache 3\n"  # increment whenever a reader's results change
 SETTLED_NS = 2_000_000_000  # the coarsest timestamp resolution in use (FAT)
@@ -35,8 +34,7 @@ _WRITE_AND_WAIT = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
 
 def open_user_cache() -> Cache | None:
     """Return the user's digest cache; None without a home folder, as in some containers."""
-    default = "~/Library/Caches" if sys.platform == "darwin" else "~/.cache"
-    folder = find_user_folder("XDG_CACHE_HOME", default)
+    folder = find_cache_folder()
     if folder is None:
         return None
     return Cache(folder / "weights")

@@ -27,10 +27,10 @@ from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX, Pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.text.quoting import quote_text
 from glasslog.trust.policy import Evaluation
-from glasslog_cli.csv_output import Row, write_csv
 from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
+from glasslog_host.csv_output import Row, write_csv
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.entry_credit import CREDIT_FIELDS, EntryChecker

@@ -12,9 +12,9 @@ from glasslog.text.quoting import quote_text
 from glasslog_api.verify.inventory import ASSUMPTION, InventoryRow, Verdict, list_inventory
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.rules.log_verdict import open_log
-from glasslog_cli.csv_output import Row, write_csv
 from glasslog_cli.output import format_row, print_document, print_error, print_json, print_line, print_lines
 from glasslog_host.contexts import describe_policy
+from glasslog_host.csv_output import Row, write_csv
 
 COLUMNS = ("model", "verdict", "rule", "reasons", "license", "authors", "descriptions", "changed")
 _LABEL_WIDTH = len("description")

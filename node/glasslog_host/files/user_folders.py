@@ -8,6 +8,7 @@ training run also needs the cache, and can import no library from glasslog's env
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 
 
@@ -27,3 +28,8 @@ def find_user_folder(variable: str, default: str, on_windows: str = "") -> Path 
 def find_config_folder() -> Path | None:
     """Return the folder of the user's contexts; None if the user has no home folder."""
     return find_user_folder("XDG_CONFIG_HOME", "~/.config", "APPDATA")
+
+
+def find_cache_folder() -> Path | None:
+    """Return glasslog's folder among the user's caches, as ``find_user_folder`` does."""
+    return find_user_folder("XDG_CACHE_HOME", "~/Library/Caches" if sys.platform == "darwin" else "~/.cache")

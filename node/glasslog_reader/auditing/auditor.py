@@ -84,12 +84,14 @@ class AuditOptions:
 
     ``state`` is a file that records the audit's progress, so that a later audit can resume.
     ``trust`` has the examiners whose results the custody rules count, besides the validators'.
+    Without ``checks_rules``, attestations are only collected, and nothing is prepared for the custody rules.
     """
 
     processes: int | None = None
     scheduler: str | None = None
     state: Path | None = None
     trust: tuple[str, ...] = ()
+    checks_rules: bool = True
 
     @property
     def count(self) -> int:
@@ -139,17 +141,19 @@ class Auditor:
                 ahead = state = AuditState(
                     source,
                     identify_copy(target),
-                    self._state_key(),
+                    self.state_key,
                     self.database,
                     self.store,
                     self.results,
-                    self._check_each,
+                    self._check_each if self.options.checks_rules else None,
                     self.collected,
                     workers,
                     progress,
                 )
             report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
-            search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()
+            search = None
+            if self.collected is not None and report.is_whole and self.options.checks_rules:
+                search = self.collected.search_foreign()
             if self.collected is not None and search is not None:
                 again = audit(source, listener=search, progress=progress, ahead=workers)
                 if (again.root, again.findings.count) == (report.root, 0):
@@ -191,7 +195,8 @@ class Auditor:
         processes = self.processes or stack.enter_context(open_process_pool(count))
         return None if processes is None else ParallelRanges(target, source.size, processes, os.getpid())
 
-    def _state_key(self) -> str:
+    @property
+    def state_key(self) -> str:
         """Return what a saved audit must match to resume: the software digest, and whether it collects attestations."""
         return f"{measure_software().digest} {'ledger' if self.collected is None else 'claims'}"
 

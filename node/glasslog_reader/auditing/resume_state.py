@@ -42,7 +42,7 @@ class AuditState:
     database: sqlite3.Connection
     store: SqliteClaimStore
     results: SavedResults
-    check_each: CheckEach
+    check_each: CheckEach | None
     claims: Claims | None = None
     workers: ParallelRanges | None = None
     progress: Callable[[int], None] | None = None
@@ -80,7 +80,7 @@ class AuditState:
         self.database.execute("DELETE FROM audited_copy")
         self.database.execute("INSERT INTO audited_copy VALUES (?)", (ascii(self.copy),))
         self._commit()
-        if self.claims is not None and result.end.edge.size == self._published:
+        if self.claims is not None and self.check_each is not None and result.end.edge.size == self._published:
             self.results.update(self.claims, self.check_each)
             self._commit()
 

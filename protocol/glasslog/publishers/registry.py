@@ -21,7 +21,8 @@ from glasslog.publishers.statements import (
     sponsor_of,
 )
 
-_NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _DISOWNED, _SPONSORS = b"n", b"k", b"f", b"s", b"d", b"a"
+_NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _SPONSORS = b"n", b"k", b"f", b"s", b"a"
+DISOWNED_PREFIX = b"d"
 _RANGE = Struct(">QQ")  # disowned log indices: packed, so that adding a range need not decode the earlier ones
 
 
@@ -125,7 +126,7 @@ class Registry:
 
     def disowned_at(self, publisher: bytes, key: bytes, index: int) -> int | None:
         """Return the log index of the key set that disowns a key's envelope at ``index``; None if none does."""
-        ranges = _RANGE.iter_unpack(self._table.get(_DISOWNED + publisher + key) or b"")
+        ranges = _RANGE.iter_unpack(self._table.get(DISOWNED_PREFIX + publisher + key) or b"")
         return next((until for start, until in ranges if start <= index < until), None)
 
     def _admit(self, index: int, author: str, admission: ParsedAdmission) -> None:
@@ -149,7 +150,7 @@ class Registry:
         record = KeySetRecord(index, key_set.serial, list(key_set.names), list(key_set.keys))
         self._table[_KEY_SET + publisher] = cbor2.dumps(record)
         for key, start in dict(sorted(key_set.disowned, reverse=True)).items():  # each key's earliest index
-            row = _DISOWNED + publisher + key
+            row = DISOWNED_PREFIX + publisher + key
             self._table[row] = (self._table.get(row) or b"") + _RANGE.pack(start, index)
 
     def _accept(self, author: str, envelope: VerifiedEnvelope) -> Credit:

@@ -108,6 +108,7 @@ class Claims(Listener):
         self._cache = cache or ResultCache()
         self.examiners = frozenset[str]()  # whom the reader names with --trust
         self.proved_validators = frozenset[tuple[str, int]]()  # in a proof file: validators, with their log indices
+        self.records_registry = False  # whether the store notes what is read of the registry, as it does for queries
         self.author: str | None = None
         self.before: int | None = None
         self._needed_authors: frozenset[str] | None = None  # see ``for_authors``
@@ -224,7 +225,9 @@ class Claims(Listener):
     @property
     def registry(self) -> Registry:
         """The publishers' names and key sets at the end of the log."""
-        self.cache.queries.add(WHOLE_LOG)
+        queries = self.cache.queries
+        if not self.records_registry:
+            queries.add(WHOLE_LOG)
         return self._registry
 
     # --- views (Q6, Q14) ------------------------------------------------------------------------
@@ -588,7 +591,7 @@ class Claims(Listener):
         """Return a stored attestation, whether or not it is in this view."""
         self.cache.reads += 1
         claim = self._decoded.get(index) or self._decode(index)
-        if claim.credit is not None:
+        if claim.credit is not None and not self.records_registry:
             self._cache.queries.add(WHOLE_LOG)  # a later key set can disown it
         return claim
 

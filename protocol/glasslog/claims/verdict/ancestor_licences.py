@@ -207,7 +207,7 @@ def _add_attestations(claims: Claims, ancestor: Ancestor, link: Link, trusted: C
         vouches = attestation in followed
         if vouches:
             ancestor.names.append(_name_attestation(attestation))
-        for licence in _list_licences(claims, attestation):
+        for licence in list_licences(claims, attestation):
             ancestor.declarations.append(Declaration(licence, attestation.author, vouches))
 
     if source.digest:
@@ -225,7 +225,7 @@ def _name_attestation(attestation: Claim[Predicate]) -> str:
     return name
 
 
-def _list_licences(claims: Claims, attestation: Claim[Predicate]) -> list[str]:
+def list_licences(claims: Claims, attestation: Claim[Predicate]) -> list[str]:
     """Return the licence in a model or dataset attestation, and those in the releases of a model."""
     predicate = cast("Model | Dataset", attestation.predicate)
     licences = [predicate.license]

@@ -16,9 +16,13 @@ def write_csv(columns: Sequence[str], rows: Iterable[Row]) -> Iterator[str]:
     """Yield a table as CSV (RFC 4180) in chunks, starting with the header."""
     text = io.StringIO(newline="")
     writer = csv.writer(text)
+    quoting_writer = csv.writer(text, quoting=csv.QUOTE_STRINGS)
     writer.writerow(columns)
     for number, row in enumerate(rows, 1):
-        writer.writerow([_escape_cell(row[name]) for name in columns])
+        cells = [_escape_cell(row[name]) for name in columns]
+        # Spreadsheets also split unquoted cells at these, and the next part could begin a formula.
+        has_separator = any(isinstance(cell, str) and (";" in cell or "\t" in cell) for cell in cells)
+        (quoting_writer if has_separator else writer).writerow(cells)
         if number % _ROWS == 0:
             yield text.getvalue()
             text.seek(0)
