@@ -59,7 +59,7 @@ def project(stored: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
-@pytest.mark.parametrize("function", [attest_model, attest_dataset, assess, audit, lineage])
+@pytest.mark.parametrize("function", [attest_model, attest_dataset, assess, audit, lineage, glasslog.register])
 def test_docstring_example_runs(function: Callable[..., object]) -> None:
     example = doctest.DocTestParser().get_doctest(function.__doc__ or "", {"glasslog": glasslog}, "example", None, 0)
     assert doctest.DocTestRunner().run(example) == (0, 2)

@@ -38,6 +38,7 @@ NORMATIVE = {
     "protocol/findings.md": "Z",
     "protocol/disputes.md": "DS",
     "protocol/answer.md": "AN",
+    "protocol/register.md": "RG",
     "protocol/epochs.md": "Y",
     "protocol/online-reconfiguration.md": "RC",
     "protocol/search.md": "J",

@@ -8,9 +8,11 @@ from typing import cast
 
 from glasslog.audit import Report
 from glasslog.claims.assessment.model_state import ExaminedModel, WorkState, examine, examine_dataset
+from glasslog.claims.disputes.result_weighing import weigh_results
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.logged_releases import find_version, pair_release
 from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.lineage.declared_bases import name_entry
 from glasslog.claims.lineage.lineage import follow_contents
 from glasslog.claims.rules.releases import count_flop
 from glasslog.claims.verdict.objections import Level
@@ -195,7 +197,9 @@ def _describe_dataset(claims: Claims, dataset: Claim[Dataset]) -> EntryRows:
     )
     if root is None:
         return EntryRows([row])
-    lineage = WorkLineage(claims.effective().by(dataset.author), Dataset, root)
+    view = claims.effective().trusting([dataset.author])
+    replays = weigh_results(view, name_entry(view, root, dataset)).replays
+    lineage = WorkLineage(view.by(dataset.author), Dataset, root, replays)
     return EntryRows([row, *lineage.list_edges(), *lineage.list_ancestors(dataset.index)], [dataset.index])
 
 

@@ -23,7 +23,7 @@ from glasslog.claims.lineage.training_stages import list_lineage_weights
 from glasslog.claims.lineage.usage_terms import Trait, read_traits
 from glasslog.claims.verdict.ancestor_licences import list_licences
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, RECORDS, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model, read_card, read_pin
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.training import TrainingRun
@@ -70,15 +70,22 @@ class WorkLineage:
 
     def list_edges(self) -> Iterator[EdgeRow]:
         """Yield every reference in the lineage."""
+        trained: set[tuple[bytes, bytes]] = set()
         for link in self._links:
-            child = link.by.predicate
+            child = link.by
+            if link.relation == "trained-by":
+                # A segment, a model attestation and a release can all name the same run.
+                if (link.target, link.source.digest) in trained:
+                    continue
+                trained.add((link.target, link.source.digest))
+                child = next(iter(link.view.of(Model, TENSORS, link.target)), child)
             name, author = _name_source(link)
             yield EdgeRow(
                 log_index=link.by.index,
                 author=link.by.author,
                 child=show_digest(link.target),
-                child_kind="model" if link.relation == "trained-by" else _KINDS.get(type(child), "model"),
-                child_name=getattr(child, "name", None) or link.by.subjects[0].called,
+                child_kind=_KINDS.get(type(child.predicate), "model"),
+                child_name=getattr(child.predicate, "name", None) or child.subjects[0].called,
                 parent=show_digest(link.source.digest),
                 parent_kind=_KINDS[link.source.kind],
                 parent_name=name,

@@ -1,4 +1,4 @@
-"""``glasslog.register``: audit a log, and write all its releases, datasets and withdrawals as tables."""
+"""``glasslog.register``: audit a log, and write all its releases, datasets and withdrawals as tables (RG1)."""
 
 from __future__ import annotations
 
@@ -97,8 +97,8 @@ def register(
 
     Example:
         >>> result = glasslog.register("register.db", log="replica", policy="policy")
-        >>> result.rows["withdrawals"]
-        0
+        >>> result.rows["releases"]
+        1
     """
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)

@@ -1,4 +1,4 @@
-"""Write a register as a SQLite database or as a folder of CSV files, and read the checkpoint of an earlier one."""
+"""Write a register as a SQLite database or a folder of CSV files, and read an earlier one's checkpoint (RG2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Keep each entry's rows in the audit's state, and describe again only what new entries can change.
+"""Keep each entry's rows in the audit's state, and describe again only what new entries can change (RG3).
 
 Rows are computed from queries to the claim store and the publishers' registry. They stand for as long as those queries
 have the same answers, so each entry is saved with the digests that were asked about, and the kinds of question.
@@ -20,7 +20,7 @@ import cbor2
 from glasslog.audit import Report
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.claim_store import WHOLE_LOG, ClaimStore, StoreQuery
-from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, ResultCache
+from glasslog.claims.index.result_cache import ResultCache
 from glasslog.claims.index.typed_attestation import TITLE_KEY
 from glasslog.claims.rules.check_dependencies import RecordingStore, list_changes
 from glasslog.publishers.registry import DISOWNED_PREFIX, Table
@@ -37,6 +37,7 @@ _TABLES = {
 _EVERY, _REGISTRY = "every", "registry"
 _ROW_TYPES = list(TABLES.values())
 _PROGRESS_ENTRIES = 64
+_CACHED_RESULTS = 16_384  # descendants ask the same about their common ancestors
 
 
 class _RecordingRegistry:
@@ -78,7 +79,7 @@ class SavedRows:
         """Describe the new entries and those that they affect, and return their number."""
         context = self._describe_context()
         outdated = self._find_outdated(context)
-        results = ResultCache(CHEAP_RESULTS_MAX)
+        results = ResultCache(_CACHED_RESULTS)
         recording = Claims(cast("ClaimStore", _FineRecordingStore(self._claims.store, results)), cache=results)
         recording.epoch_history = self._claims.epoch_history
         recording.records_registry = True

@@ -1,4 +1,4 @@
-"""The register's tables. Each class is a row, and its fields are the columns (specs/protocol/register.md).
+"""The register's tables. Each class is a row, and its fields are the columns (specs/protocol/register.md, RG4).
 
 Text that the log does not have is ``UNKNOWN``. A number that it does not have is None, and a column of text says why.
 """

@@ -544,6 +544,8 @@ class Claims(Listener):
         """Return the attestations of these types that have a digest as a subject, or else that refer to it."""
         find = self.queries.about if is_subject else self._list_mentioning
         indices = find(key, types[0]) if len(types) == 1 else sorted(at for each in types for at in find(key, each))
+        if not indices:  # most are searches for objections that nobody has made
+            return []
         if len(indices) < COSTLY_READS:
             return list(self._read_all(indices))
         # Views that end at different log indices share one cached list.

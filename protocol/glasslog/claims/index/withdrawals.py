@@ -7,6 +7,7 @@ other attestations, so that withdrawn weights do not stay valid under a second n
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import NamedTuple, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
@@ -22,6 +23,8 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
+
+_IDENTITIES_CACHED = 16  # one verdict asks dozens of times about each model in its lineage
 
 type Contents = Claim[Model | Pin]
 """An attestation that lists a model's files."""
@@ -54,7 +57,14 @@ def stands(claims: Claims, result: Claim[Predicate]) -> bool:
 
 def identify_weights(work: Contents, local: LocalFiles = NO_DOWNLOAD) -> Weights:
     """Return the identity of an attestation's weights, or of a download of them."""
+    if local is NO_DOWNLOAD:
+        return _identify_logged_weights(work)
     return Weights.of(work.predicate, work.subjects, local)
+
+
+@lru_cache(_IDENTITIES_CACHED)
+def _identify_logged_weights(work: Contents) -> Weights:
+    return Weights.of(work.predicate, work.subjects)
 
 
 def list_attestations(claims: Claims, weights: Weights) -> list[Claim[Predicate]]:
@@ -177,6 +187,17 @@ def list_withdrawals(
     ``local`` is a download of it. A withdrawn variant that is not there does not affect the others.
     """
     own = claims.by(work.author).logged  # nobody can withdraw what another author attested
+    if local is NO_DOWNLOAD:
+        return list(_recall_withdrawals(own, work))
+    return _find_withdrawals(own, work, local)
+
+
+@cached
+def _recall_withdrawals(own: Claims, work: Claim[Predicate]) -> Sequence[Claim[Withdrawal]]:
+    return _find_withdrawals(own, work, NO_DOWNLOAD)
+
+
+def _find_withdrawals(own: Claims, work: Claim[Predicate], local: LocalFiles) -> list[Claim[Withdrawal]]:
     found = own.withdrawing(work)
     if isinstance(work.predicate, Model | Pin):
         causes = list_causes(own, identify_weights(cast("Contents", work), local))
@@ -268,15 +289,15 @@ def _list_for_files(own: Claims, released: LoggedRelease) -> Iterator[Claim[With
                 yield withdrawal
 
 
-def _list_for_source_releases(claims: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:
-    """Yield the withdrawals of a cited model attestation's releases, and of its author's others of these weights."""
+@cached
+def _list_for_source_releases(claims: Claims, model: Claim[Model]) -> Sequence[Claim[Withdrawal]]:
+    """Return the withdrawals of a cited model attestation's releases, and of its author's others of these weights."""
     citing = [released.release for released in list_releases_of(claims, model) if released.release.disowned_at is None]
-    for release in citing:
-        yield from list_withdrawals(claims, release)
+    found = [withdrawal for release in citing for withdrawal in list_withdrawals(claims, release)]
 
     # A derived model inherits the weights, whichever release they came in. Only a later release endorses them again.
     endorsed_at = max((release.index for release in citing), default=-1)
-    yield from (each for each in list_related_withdrawals(claims, model) if each.index > endorsed_at)
+    return found + [each for each in list_related_withdrawals(claims, model) if each.index > endorsed_at]
 
 
 def _in_log_order(withdrawals: Iterable[Claim[Withdrawal]]) -> list[Claim[Withdrawal]]:
