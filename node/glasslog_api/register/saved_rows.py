@@ -26,6 +26,7 @@ from glasslog.claims.rules.check_dependencies import RecordingStore, list_change
 from glasslog.publishers.registry import DISOWNED_PREFIX, Table
 from glasslog_api.register.entry_rows import LISTED_TYPES, EntryRows, describe_entry
 from glasslog_api.register.tables import TABLES
+from glasslog_host.version import read_version
 from glasslog_reader.auditing.auditor import Auditor
 
 _TABLES = {
@@ -115,7 +116,7 @@ class SavedRows:
         disowned = sha256(cbor2.dumps(self._db.execute(query, (DISOWNED_PREFIX,)).fetchall())).hexdigest()
         store = self._claims.store
         facts = (len(self._claims.epoch_history), store.has_publishers, store.has_retractions, disowned)
-        return f"{self._auditor.state_key} {facts}"
+        return f"{read_version()} {self._auditor.state_key} {facts}"
 
     def _find_outdated(self, context: str) -> list[int]:
         size = self._find_saved_size(context)

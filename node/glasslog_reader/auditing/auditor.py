@@ -8,6 +8,7 @@ from collections.abc import Callable, Generator, Iterable
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import cached_property
 from hashlib import file_digest, sha256
 from importlib import import_module
 from importlib.util import find_spec
@@ -99,7 +100,7 @@ class AuditOptions:
         return 1 if self.scheduler is not None else self.processes or count_processors()
 
 
-@dataclass(slots=True)
+@dataclass
 class Auditor:
     """An audit runner that collects attestations in SQLite, so that they need not fit in memory."""
 
@@ -195,7 +196,7 @@ class Auditor:
         processes = self.processes or stack.enter_context(open_process_pool(count))
         return None if processes is None else ParallelRanges(target, source.size, processes, os.getpid())
 
-    @property
+    @cached_property
     def state_key(self) -> str:
         """Return what a saved audit must match to resume: the software digest, and whether it collects attestations."""
         return f"{measure_software().digest} {'ledger' if self.collected is None else 'claims'}"
