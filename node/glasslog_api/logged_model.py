@@ -47,9 +47,7 @@ def read_logged_model(
     """
     read = partial(view.read_claims, at, weights.files, trust=trust)
     claims, report = read(about=AskedModel(weights.digests, publisher))
-    if at is not None and claims.size != at:
-        near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
-        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    check_size(claims, at)
     found = find_model(claims, report, weights, publisher, view.target)
     if not view.indexed:
         return found
@@ -59,6 +57,13 @@ def read_logged_model(
     ids = [claim.id for claim in claims.with_publishers.logged.of(Model, TENSORS, found.root) if claim.author == author]
     claims, _ = read(about=AskedModel([found.root, *ids[:1]], author))
     return find_model(claims, report, weights, publisher, view.target)
+
+
+def check_size(claims: Claims, at: int | None) -> None:
+    """Raise OperatingError ASSESS-02 if a log size was chosen, and no height ends there."""
+    if at is not None and claims.size != at:
+        near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
+        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
 
 
 def find_model(

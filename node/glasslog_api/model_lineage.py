@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from contextlib import nullcontext
 from copy import deepcopy
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Literal
 
 from glasslog.audit import Report
 from glasslog.claims import Lineage, list_terms, trace
@@ -25,9 +26,14 @@ from glasslog_api.logged_model import LoggedModel, read_logged_model
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
+from glasslog_host.errors import refuse
 from glasslog_reader.auditing.auditor import select_publisher
 from glasslog_reader.log_view import LogView
 
+if TYPE_CHECKING:
+    from glasslog_api.model_descendants import DescendantDetails
+
+_INCOMPLETE = 2
 _NOT_FOUND = 4
 
 
@@ -55,19 +61,24 @@ class LineageResult:
     edges: tuple[dict[str, Any], ...]
     missing: tuple[str, ...]
     release_status: tuple[dict[str, Any], ...]
-    details: LineageDetails = field(repr=False, compare=False)
+    details: LineageDetails | DescendantDetails = field(repr=False, compare=False)
 
     def __bool__(self) -> bool:
         return self.status == 0
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the complete lineage, as ``glasslog model lineage --json`` prints it."""
+        """Return what ``glasslog model lineage`` prints in the chosen format; as JSON if there is no SBOM."""
+        if isinstance(self.details, LineageDetails) and self.details.sbom is not None:
+            return dict(json.loads(self.details.sbom))
         return deepcopy(self.details.value)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LineageDetails:
-    """The internal objects of a lineage as of log ``size``. ``tested`` are the links that tests found (Z8)."""
+    """The internal objects of a lineage as of log ``size``. ``tested`` are the links that tests found (Z8).
+
+    ``sbom`` is the document that the caller asked for, if it did and the log has the model.
+    """
 
     lineage: Lineage
     training: Training
@@ -81,10 +92,11 @@ class LineageDetails:
     listed: ListedWeights | None
     policy: PolicyUsed
     value: dict[str, Any]
+    sbom: bytes | None = None
 
 
 @python_interface()
-def lineage(
+def lineage(  # noqa: PLR0913 - keyword arguments, one for each option of the command
     model: StrPath,
     *,
     log: StrPath | None = None,
@@ -92,6 +104,8 @@ def lineage(
     publisher: str | None = None,
     at: int | None = None,
     indexed: bool = False,
+    format: Literal["json", "cyclonedx", "spdx"] = "json",  # noqa: A002 - the name of the command's option
+    descendants: bool = False,
     on_progress: OnProgress | None = None,
 ) -> LineageResult:
     """Trace the base models, datasets and training runs that a model comes from, according to a log.
@@ -102,6 +116,7 @@ def lineage(
 
     Args:
         model: A file, a folder, ``hf://ORG/NAME[@REVISION]``, an object-store URL, or a content root in hexadecimal.
+            With ``descendants`` also a dataset: its records root, its index or its attestation file.
         log: A URL, a mirror's folder or a node's data folder. Default: ``GLASSLOG_LOG``, then the context.
         policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
             never 0.
@@ -110,6 +125,9 @@ def lineage(
         at: Trace as of this log size. Default: the whole log.
         indexed: Read only what the answer needs, through the search index that validators attest, instead of auditing
             the whole log. Needs a trust policy, and excludes ``at``.
+        format: What ``to_dict()`` returns: the lineage as ``json``, or its SBOM as ``cyclonedx`` or ``spdx``.
+        descendants: Instead list what was made from the model or dataset. ``nodes`` are then the descendants, each
+            also with ``version``, ``cites`` and ``matched_by``. The status is 2 if the search reached a limit.
         on_progress: Called with a stage (``"reading"``, ``"auditing"``), the units done and the total.
 
     Returns:
@@ -117,22 +135,38 @@ def lineage(
 
     Raises:
         OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-02 no height ends
-            at ``at``; ASSESS-03 ``publisher`` did not log the weights; FIND-03, FIND-08 not a model's content root.
+            at ``at``; ASSESS-03 ``publisher`` did not log the weights; FIND-03, FIND-08 not a model's content root;
+            ARGUMENT-01 an unknown ``format``, or an SBOM of ``descendants``.
 
     Example:
         >>> result = glasslog.lineage("model", log="replica", policy="policy")
         >>> result.status, result.missing
         (0, ())
     """
+    if format not in ("json", "cyclonedx", "spdx"):
+        refuse("ARGUMENT-01", f"a lineage has no format {format!r}", "choose json, cyclonedx or spdx")
+    if descendants and format != "json":
+        refuse("ARGUMENT-01", "an SBOM lists a model's ancestors, and not its descendants", "leave out the format")
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
+        if descendants:
+            from glasslog_api.model_descendants import identify_origin, trace_descendants
+
+            sought = identify_origin(model, on_progress)
+            with LogView(target, trusted, indexed=indexed, progress=lambda: nullcontext(on_progress)) as view:
+                return _list_descendants(trace_descendants(view, sought, at, publisher, used))
         weights = identify_weights(model, on_progress)
         with LogView(target, trusted, indexed=indexed, progress=lambda: nullcontext(on_progress)) as view:
             found = read_logged_model(view, weights, at, publisher)
             claims, report, root, publisher, _ = found
             traced = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
             pins = tuple(list_lineage_pins(claims, traced, weights.files, publisher))
-            return _make_result(_collect_details(found, traced, pins, used, view))
+            details = _collect_details(found, traced, pins, used, view)
+            if format == "json":
+                return _make_result(details)
+            from glasslog_api.model_sbom import write_lineage
+
+            return _make_result(replace(details, sbom=write_lineage(format, view, claims, details, at)))
 
 
 def _collect_details(
@@ -190,5 +224,23 @@ def _make_result(details: LineageDetails) -> LineageResult:
         edges=tuple(deepcopy(details.value["edges"])),
         missing=tuple(fact for fact, _ in traced.missing),
         release_status=tuple(deepcopy(details.value["release_status"])),
+        details=details,
+    )
+
+
+def _list_descendants(details: DescendantDetails) -> LineageResult:
+    status = details.report.status
+    if status == 0 and not details.is_complete:
+        status = _INCOMPLETE
+    elif status == 0 and not details.is_found:
+        status = _NOT_FOUND
+    return LineageResult(
+        content_root=details.digest.hex(),
+        status=status,
+        publisher=details.publisher,
+        nodes=tuple(deepcopy(details.value["descendants"])),
+        edges=(),
+        missing=tuple(details.gaps),
+        release_status=(),
         details=details,
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, cast
 
@@ -19,9 +18,9 @@ from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
-    from glasslog_lab.formats.cyclonedx import Version
     from glasslog_lab.formats.dsse_keys import PrivateKey
     from glasslog_lab.formats.oms import Serialization
+    from glasslog_lab.formats.sbom.contents import Sbom
     from glasslog_lab.verified_attestations import LoggedStatement
 
 _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
@@ -78,6 +77,8 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
 
     Attestations can come from files, proof bundles or a log. A DSSE envelope is signed with the key that you give, not
     by the attestation's author: authors sign blocks of the log, not envelopes.
+
+    With --log, an SBOM has the model's whole lineage and its states, as `glasslog model lineage --format` writes them.
     """
     keys = _read_keys(key or [], new_key) if form in ("oms", "dsse") else []
     if keyid and form != "dsse":
@@ -89,8 +90,10 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         statements, logged = _gather_inputs([Path(word) for word in inputs], log, policy)
         if form == "dsse":
             data = _sign_statement(statements, logged, keys, keyid or [])
+        elif form in ("cyclonedx", "spdx"):
+            data = _write_sbom(form, _collect_sbom(statements, logged, log, policy), version, supplier, created)
         else:
-            data = _write_statements(form, statements, version, supplier, created, builder)
+            data = _write_statements(form, statements, builder)
     if output is None:
         print_document(data.decode())
     else:
@@ -142,26 +145,46 @@ def _sign_statement(
     return dump_json(envelope)
 
 
-def _write_statements(
-    form: str, statements: list[Statement], version: str, supplier: str | None, created: str | None, builder: str
-) -> bytes:
-    from glasslog_lab.formats.bom import check_bom, collect_bom, list_generators, name_dataset, require_outputs
+def _collect_sbom(
+    statements: list[Statement], logged: list[LoggedStatement], log: str | None, policy: Path | None
+) -> Sbom:
+    """Check that the attestations belong to one model, and follow its lineage: in the log, or else among them."""
+    from glasslog.predicates.base import statement_id
+    from glasslog_api.model_sbom import collect_logged
+    from glasslog_cli.audit.command import show_audit_progress
+    from glasslog_lab.formats.bom import check_bom, collect_bom
+    from glasslog_lab.formats.sbom.given_attestations import check_datasets, collect_unlogged
+
+    check_bom(collect_bom(statements))
+    if log is None:
+        proved = {statement_id(each.statement): (each.verified.author, each.verified.index) for each in logged}
+        sbom, graph = collect_unlogged(statements, proved)
+    else:
+        with show_audit_progress() as on_progress:
+            sbom, graph = collect_logged(log, policy, logged, on_progress)
+    for line in check_datasets(graph, statements):
+        print_error(on_one_line(line))
+    return sbom
+
+
+def _write_sbom(form: str, sbom: Sbom, version: str, supplier: str | None, created: str | None) -> bytes:
+    from glasslog_lab.formats.sbom.cyclonedx_writer import write_bom
+    from glasslog_lab.formats.sbom.spdx_writer import write_document
+
+    if form == "cyclonedx":
+        return write_bom(sbom, version)
+    return write_document(sbom, created=created, supplier=supplier)
+
+
+def _write_statements(form: str, statements: list[Statement], builder: str) -> bytes:
+    from glasslog_lab.formats.bom import collect_bom, list_generators, name_dataset, require_outputs
     from glasslog_lab.formats.croissant import write_croissant
-    from glasslog_lab.formats.cyclonedx import write_bom
     from glasslog_lab.formats.huggingface import write_card
     from glasslog_lab.formats.intoto import write_provenance
-    from glasslog_lab.formats.spdx import write_document
 
     bill = collect_bom(statements)
-    if form in ("cyclonedx", "spdx", "card"):
-        for line in check_bom(bill):
-            print_error(on_one_line(line))
-    if form == "cyclonedx":
-        return write_bom(bill, cast("Version", version))
-    if form == "spdx":
-        now = created or datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        return write_document(bill, created=now, supplier=supplier)
     if form == "card":
+        _collect_sbom(statements, [], None, None)  # A card must not combine unrelated attestations either.
         metrics = tuple(
             (name_dataset(bill, evaluation.dataset), evaluation.metric, evaluation.value)
             for _, evaluation in bill.evaluations

@@ -1,10 +1,11 @@
-"""``glasslog model lineage``: print a model's provenance graph as text, SVG, JSON or PROV-JSON."""
+"""``glasslog model lineage``: print a model's provenance graph as text, SVG, JSON or an SBOM, or its descendants."""
 
 from __future__ import annotations
 
 import json
 from enum import Enum
-from typing import Annotated
+from pathlib import Path
+from typing import Annotated, Literal
 
 import typer
 
@@ -15,6 +16,7 @@ from glasslog.text.sentences import say
 from glasslog_api.model_lineage import LineageDetails, lineage
 from glasslog_cli.audit.command import show_audit_progress
 from glasslog_cli.model.assessment_summary import describe_claims
+from glasslog_cli.model.descendants_text import describe_descendants
 from glasslog_cli.model.lineage_text import describe_lineage
 from glasslog_cli.options import Indexed, LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_lines, printable
@@ -29,10 +31,18 @@ class Format(Enum):
     SVG = "svg"
     PROV_JSON = "prov-json"
     JSON = "json"
+    CYCLONEDX = "cyclonedx"
+    SPDX = "spdx"
+
+
+_SBOM_FORMATS: dict[Format, Literal["cyclonedx", "spdx"]] = {Format.CYCLONEDX: "cyclonedx", Format.SPDX: "spdx"}
 
 
 def show_lineage(  # noqa: PLR0913, PLR0917 - Typer passes each option as an argument
-    model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
+    model: Annotated[
+        str,
+        location_argument("A model or its content root; with --descendants also a dataset's root or index."),
+    ],
     log: LogOption,
     policy: PolicyOption = None,
     at: Annotated[
@@ -43,34 +53,70 @@ def show_lineage(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
     publisher: Publisher = None,
     indexed: Indexed = False,
+    descendants: Annotated[
+        bool, typer.Option("--descendants", help="Instead list what was made from the model or dataset.")
+    ] = False,
 ) -> None:
     """Show the base models, datasets and runs that a model comes from, according to the log.
 
-    Exit status: as for `glasslog audit`, or 4 if the log has nothing about the model.
+    The formats cyclonedx and spdx write an SBOM, with the licence, state and log index of every ancestor.
+
+    Exit status: as for `glasslog audit`, or 4 if the log has nothing about the model, or 2 if the search for
+    descendants reached a limit.
     """
     if as_json and form not in (Format.TEXT, Format.JSON):
         raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
     form = Format.JSON if as_json else form
+    if descendants and form not in (Format.TEXT, Format.JSON):
+        raise typer.BadParameter(f"--descendants has the formats text and json, and not {form.value}")
     with show_audit_progress(suggests_index=True) as on_progress:
         result = lineage(
-            model, log=log, policy=policy, publisher=publisher, at=at, indexed=indexed, on_progress=on_progress
+            model,
+            log=log,
+            policy=policy,
+            publisher=publisher,
+            at=at,
+            indexed=indexed,
+            format=_SBOM_FORMATS.get(form, "json"),
+            descendants=descendants,
+            on_progress=on_progress,
         )
     details = result.details
-    text, report, listed = _render(form, details), details.report, details.listed
+    report = details.report
+    if isinstance(details, LineageDetails):
+        _show_ancestors(form, details, output)
+    elif form is Format.JSON:
+        _write(form, json.dumps(details.value) + "\n", output)
+    else:
+        _write(form, "".join(f"{printable(line)}\n" for line in describe_descendants(details)), output)
+    if report.verdict is not Verdict.INTACT:
+        state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
+        print_error(f"the log is {state}: {report.sentence} Next: {report.next_step}")
+    raise typer.Exit(result.status)
+
+
+def _show_ancestors(form: Format, details: LineageDetails, output: Path | None) -> None:
+    if form in _SBOM_FORMATS and details.sbom is None:
+        print_error(f"no SBOM was written: the log has no attestation or pin of the model {details.lineage.root.hex()}")
+    else:
+        _write(form, _render(form, details), output)
+    if form in (Format.TEXT, Format.JSON):
+        return
+    # The other formats have no field for some of these facts.
+    facts = [] if details.listed is None else details.listed.describe()
+    if form not in _SBOM_FORMATS:
+        facts += describe_pins(details.pins)
+    for line in [*facts, *details.value.get("notes", ()), *details.value.get("indexed", ()), details.policy.line]:
+        print_error(line)
+
+
+def _write(form: Format, text: str, output: Path | None) -> None:
     if output is not None:
         write_output(output, text.encode())
     elif form is Format.TEXT:
         print_lines(text.removesuffix("\n").split("\n"))
     else:
         print_document(text)
-    if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for these facts
-        facts = [*([] if listed is None else listed.describe()), *describe_pins(details.pins)]
-        for line in [*facts, *details.value.get("notes", ()), *details.value.get("indexed", ()), details.policy.line]:
-            print_error(line)
-    if report.verdict is not Verdict.INTACT:
-        state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
-        print_error(f"the log is {state}: {report.sentence} Next: {report.next_step}")
-    raise typer.Exit(result.status)
 
 
 def _render(form: Format, details: LineageDetails) -> str:
@@ -79,6 +125,8 @@ def _render(form: Format, details: LineageDetails) -> str:
     match form:
         case Format.JSON:
             return json.dumps(details.value) + "\n"
+        case Format.CYCLONEDX | Format.SPDX:
+            return (details.sbom or b"").decode()
         case Format.SVG:
             from glasslog_reader.lineage.svg import draw_svg
 

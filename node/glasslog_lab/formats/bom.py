@@ -1,4 +1,4 @@
-"""Collect attestations into a bill of materials (BOM), the input of all exporters (M15).
+"""Group the attestations that a user gives for an export by type (M15).
 
 Also check that they describe the same model: true attestations that are combined wrongly make a false document.
 """
@@ -7,11 +7,9 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from hashlib import sha256
-from typing import Any, NamedTuple
-from uuid import NAMESPACE_URL, uuid5
+from typing import Any
 
 from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
@@ -22,7 +20,7 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import TrainingRun, TrainingSegment, read_role
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.errors import OperatingError
 
 GENERATOR = "generator"  # the role of a model that generated a dataset
@@ -32,8 +30,8 @@ GENERATOR = "generator"  # the role of a model that generated a dataset
 class Bom:
     """Attestations grouped by type, each as a pair of subjects and predicate.
 
-    ``identity`` is a hash of all attestation IDs. ``known`` lists, by type and in the same order, the digests that can
-    refer to each attestation: those of its subjects, and its ID (V5).
+    ``known`` lists, by type and in the same order, the digests that can refer to each attestation: those of its
+    subjects, and its ID (V5).
     """
 
     models: tuple[tuple[tuple[Subject, ...], Model], ...]
@@ -42,12 +40,7 @@ class Bom:
     evaluations: tuple[tuple[tuple[Subject, ...], Evaluation], ...]
     releases: tuple[tuple[tuple[Subject, ...], Release], ...]
     segments: tuple[tuple[tuple[Subject, ...], TrainingSegment], ...]
-    identity: bytes
     known: Mapping[type[object], Sequence[frozenset[tuple[str, str]]]]
-
-    def uuid(self) -> str:
-        """Return a version 5 UUID that depends only on the set of attestations."""
-        return str(uuid5(NAMESPACE_URL, f"urn:glasslog:bill:{self.identity.hex()}"))
 
     def need_model(self) -> tuple[tuple[Subject, ...], Model]:
         """Return the only model, or raise OperatingError EXPORT-01 if there is none or several."""
@@ -64,11 +57,10 @@ def collect_bom(statements: Iterable[Statement]) -> Bom:
     """
     found = defaultdict[type[object], list[Any]](list)  # pairs of subjects and predicate
     known = defaultdict[type[object], list[frozenset[tuple[str, str]]]](list)
-    identities = list[bytes]()
     for statement in statements:
         try:
             predicate = read_statement(statement)
-            identities.append(statement_id(statement))
+            identifier = statement_id(statement)
         except DecodeError as error:
             fact = f"an attestation cannot be read: {error.code} {error.fact}"
             raise OperatingError("EXPORT-01", fact) from error
@@ -76,8 +68,7 @@ def collect_bom(statements: Iterable[Statement]) -> Bom:
             subjects = tuple(list_subjects(statement))
             found[type(predicate)].append((subjects, predicate))
             digests = {pair for subject in subjects for pair in hex_digests(subject.digest).items()}
-            known[type(predicate)].append(frozenset({*digests, (STATEMENT, identities[-1].hex())}))
-    identity = sha256(b"".join(sorted(identities))).digest()
+            known[type(predicate)].append(frozenset({*digests, (STATEMENT, identifier.hex())}))
     bom = Bom(
         models=tuple(found[Model]),
         datasets=tuple(found[Dataset]),
@@ -85,7 +76,6 @@ def collect_bom(statements: Iterable[Statement]) -> Bom:
         evaluations=tuple(found[Evaluation]),
         releases=tuple(found[Release]),
         segments=tuple(found[TrainingSegment]),
-        identity=identity,
         known=known,
     )
     if not (bom.models or bom.datasets or bom.runs or bom.evaluations or bom.releases):
@@ -121,43 +111,6 @@ def name_dataset(bom: Bom, resource: Resource) -> str:
     return resource.name or own or resource.uri or "unnamed"
 
 
-def list_trained_on(bom: Bom) -> set[int]:
-    """Return the indexes of the datasets that the training runs use."""
-    found = (find_dataset(bom, dataset) for _, run in bom.runs for dataset in run.datasets)
-    return {number for number in found if number is not None}
-
-
-def list_tested_on(bom: Bom) -> set[int]:
-    """Return the indexes of the datasets that the evaluations use."""
-    found = (find_dataset(bom, evaluation.dataset) for _, evaluation in bom.evaluations)
-    return {number for number in found if number is not None}
-
-
-class UsedModel(NamedTuple):
-    """One of a run's other models, or the generator of the dataset with the index ``dataset``."""
-
-    model: Resource
-    role: str
-    dataset: int | None = None
-
-
-def list_used_models(bom: Bom) -> list[UsedModel]:
-    """Return the runs' other models, each once for each of its roles, and then the datasets' generators."""
-    used = list[UsedModel]()
-    for _, run in bom.runs:
-        for model in run.other_models:
-            if (other := UsedModel(model, read_role(model).value)) not in used:
-                used.append(other)
-    for number, (_, dataset) in enumerate(bom.datasets):
-        used += (UsedModel(model, GENERATOR, number) for model in dataset.generated_by)
-    return used
-
-
-def count_unnamed_models(bom: Bom) -> int:
-    """Return the sum of the runs' counts of the models that they loaded and do not name."""
-    return sum(run.unnamed_models or 0 for _, run in bom.runs)
-
-
 def list_generators(bom: Bom, run: TrainingRun) -> list[tuple[Resource, str]]:
     """Return the generators of a run's datasets and of their sources, each with the name of what it generated."""
     found = (find_dataset(bom, dataset) for dataset in run.datasets)
@@ -178,8 +131,8 @@ def _add_sources(bom: Bom, datasets: set[int]) -> set[int]:
     return reached
 
 
-def check_bom(bom: Bom) -> list[str]:
-    """Check that all runs, evaluations and releases belong to the model; return warnings about unused datasets.
+def check_bom(bom: Bom) -> None:
+    """Check that all runs, evaluations and releases belong to the model.
 
     Evaluations and releases are matched by their subjects' digests.
 
@@ -201,7 +154,6 @@ def check_bom(bom: Bom) -> list[str]:
             raise OperatingError("EXPORT-06", fact, "omit it, or pass the attestation of the model that it is about")
     for run in bom.runs:
         require_outputs(bom, run)
-    return list(_warn_unused(bom, model))
 
 
 def require_outputs(bom: Bom, attested: tuple[tuple[Subject, ...], TrainingRun]) -> list[Subject]:
@@ -243,22 +195,6 @@ def _is_released(bom: Bom, known: frozenset[tuple[str, str]], heads: set[bytes |
         for about, release in bom.releases
         if known & {pair for subject in about for pair in hex_digests(subject.digest).items()}
     )
-
-
-def _warn_unused(bom: Bom, model: Model) -> Iterator[str]:
-    """Yield a warning for each dataset that no run or evaluation uses, directly or through a derived dataset.
-
-    Raises:
-        OperatingError: EXPORT-06 if there is such a dataset and a run lists other datasets.
-    """
-    reached = _add_sources(bom, list_trained_on(bom) | list_tested_on(bom))
-    unused = [dataset.name for number, (_, dataset) in enumerate(bom.datasets) if number not in reached]
-    run = next((run for _, run in bom.runs if run.datasets), None)
-    if unused and run is not None:
-        fact = f"no run or evaluation names the dataset {unused[0]!r}; the run {run.name!r} names other datasets"
-        raise OperatingError("EXPORT-06", fact)
-    for name in unused:
-        yield f"{name!r} is only listed: no run or evaluation says that {model.name!r} used it"
 
 
 def _show_subject(subjects: Sequence[Subject]) -> str:

@@ -1,35 +1,10 @@
-"""Import CycloneDX ML-BOM 1.5 to 1.7 as self-reported facts, and export versions 1.6 and 1.7 (M16).
-
-An export omits training steps, territories and obligations, and has glasslog's digests and keys only as properties; the
-attestations remain authoritative. cyclonedx-python-lib 11 has no model cards, so the JSON is built directly, and tests
-validate it against the official schemas.
-"""
+"""Import a CycloneDX ML-BOM of version 1.5 to 1.7 as self-reported facts. ``sbom.cyclonedx_writer`` exports one."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Literal
+from collections.abc import Iterator
 
-from glasslog.predicates.base import Subject
-from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import ORDER, RECORDS, TENSORS, File, Resource
-from glasslog.predicates.model import Model
-from glasslog.predicates.training import ModelRole
-from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bom import (
-    GENERATOR,
-    Bom,
-    UsedModel,
-    count_unnamed_models,
-    drop_empty,
-    hex_digests,
-    list_tested_on,
-    list_trained_on,
-    list_used_models,
-    name_dataset,
-    slug,
-)
-from glasslog_lab.formats.dsse import dump_json
+from glasslog.predicates.field_types import ORDER, RECORDS, TENSORS
 from glasslog_lab.formats.import_result import (
     DatasetFacts,
     Digests,
@@ -43,10 +18,9 @@ from glasslog_lab.formats.import_result import (
 from glasslog_lab.formats.licences import note_unknown, read_licence, read_licences
 from glasslog_lab.formats.omissions import Omissions
 from glasslog_lab.formats.parsing import Cursor, find_cycle, format_decimal, keep_own_digests, keep_valid_digests
+from glasslog_lab.formats.sbom.contents import PROPERTY_PREFIX
 from glasslog_lab.strict_json import load_json, refusal
 
-Version = Literal["1.6", "1.7"]
-PROPERTY_PREFIX = "glasslog:"
 ALGORITHMS = {
     "sha256": "SHA-256",
     "sha384": "SHA-384",
@@ -66,149 +40,6 @@ _MEDIA_TYPE = "application/vnd.cyclonedx+json"
 CONVERT_CYCLONEDX = "convert it with CycloneDX's tool: cyclonedx convert --input-file FILE --output-file bom.json"
 _IMPORTED_TYPES = ("machine-learning-model", "data")
 _COMPONENTS_MAX = 100_000
-# Whether a model with this role is needed to run the exported one. That is unknown if its role is not stated.
-_SCOPES: dict[str, str] = {
-    ModelRole.PART: "required",
-    ModelRole.TEACHER: "excluded",
-    ModelRole.EVALUATOR: "excluded",
-    GENERATOR: "excluded",
-}
-
-
-def write_bom(bom: Bom, version: Version = "1.6") -> bytes:
-    """Export one model with its datasets and evaluations as an ML-BOM, deterministically.
-
-    Raises:
-        OperatingError: EXPORT-01 unless there is exactly one model; EXPORT-03 for an unsupported version.
-    """
-    if version not in ("1.6", "1.7"):
-        raise OperatingError("EXPORT-03", f"CycloneDX {version} cannot be exported", "choose 1.6 or 1.7")
-    subjects, model = bom.need_model()
-    names = [f"data-{number + 1}-{slug(dataset.name)}" for number, (_, dataset) in enumerate(bom.datasets)]
-    data = [_data(name, subjects, dataset) for name, (subjects, dataset) in zip(names, bom.datasets, strict=True)]
-    component = _model(bom, subjects, model, names)
-    others = list[dict[str, object]]()
-    depends_on = {"model": _used(bom, names), **{name: list[str]() for name in names}}
-    for number, used in enumerate(list_used_models(bom), 1):
-        reference = f"other-model-{number}"
-        others.append(_other_model(reference, used))
-        if used.role != ModelRole.EVALUATOR:
-            depends_on["model" if used.dataset is None else names[used.dataset]].append(reference)
-    dependencies = [
-        {"ref": name, "dependsOn": depends_on[name]} if depends_on[name] else {"ref": name} for name in names
-    ]
-    return dump_json(
-        {
-            "$schema": f"http://cyclonedx.org/schema/bom-{version}.schema.json",
-            "bomFormat": "CycloneDX",
-            "specVersion": version,
-            "serialNumber": f"urn:uuid:{bom.uuid()}",
-            "version": 1,
-            "metadata": {"component": component},
-            "components": [*data, *others],
-            "dependencies": [{"ref": "model", "dependsOn": depends_on["model"]}, *dependencies],
-        }
-    )
-
-
-def _used(bom: Bom, names: list[str]) -> list[str]:
-    """Return the references of the datasets that a training run or an evaluation uses."""
-    return [names[number] for number in sorted(list_trained_on(bom) | list_tested_on(bom))]
-
-
-def _model(bom: Bom, subjects: tuple[Subject, ...], model: Model, names: list[str]) -> dict[str, object]:
-    metrics = [
-        {"type": result.metric, "value": result.value, "slice": name_dataset(bom, result.dataset)}
-        for _, result in bom.evaluations
-    ]
-    relation = {"base_model_relation": model.base_model_relation or "base"}
-    own = _own_digests(subjects)
-    if unnamed := count_unnamed_models(bom):
-        own["unnamedModels"] = str(unnamed)
-    card = {
-        "modelParameters": {
-            "datasets": [{"ref": name} for name in _used(bom, names)],
-            **drop_empty({"modelArchitecture": model.architecture}),
-        },
-        **({"quantitativeAnalysis": {"performanceMetrics": metrics}} if metrics else {}),
-    }
-    return _component(
-        "machine-learning-model",
-        "model",
-        model,
-        purl=bom.releases[0][1].purl if bom.releases else None,
-        pedigree={"ancestors": [_cited_model(base, relation) for base in model.base_model]}
-        if model.base_model
-        else None,
-        modelCard=card,
-        properties=_properties(own),
-    )
-
-
-def _component(kind: str, reference: str, asset: Model | Dataset, **fields: object) -> dict[str, object]:
-    """Return a component with the fields that models and datasets share, plus the given fields."""
-    fields = {
-        "version": asset.version,
-        "description": asset.description,
-        "licenses": [{"expression": asset.license}] if asset.license is not None else None,
-        **fields,
-        "components": [_file(reference, file) for file in asset.files],
-    }
-    return {"type": kind, "bom-ref": reference, "name": asset.name, **drop_empty(fields)}
-
-
-def _properties(values: Digests) -> list[dict[str, str]]:
-    return [{"name": PROPERTY_PREFIX + name, "value": value} for name, value in values.items()]
-
-
-def _other_model(reference: str, used: UsedModel) -> dict[str, object]:
-    fields = drop_empty({"bom-ref": reference, "scope": _SCOPES.get(used.role)})
-    return _cited_model(used.model, {"role": used.role}) | fields
-
-
-def _cited_model(model: Resource, properties: Mapping[str, str]) -> dict[str, object]:
-    digests = hex_digests(model.digest)
-    uri = model.uri
-    own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
-    is_package = uri is not None and uri.startswith("pkg:")
-    fields = {
-        "hashes": _hashes(digests),
-        "purl": uri if is_package else None,
-        "externalReferences": [{"type": "distribution", "url": uri}] if uri is not None and not is_package else None,
-        "properties": _properties({**own, **properties}),
-    }
-    return {"type": "machine-learning-model", "name": model.name or uri or "unnamed", **drop_empty(fields)}
-
-
-def _data(reference: str, subjects: tuple[Subject, ...], dataset: Dataset) -> dict[str, object]:
-    described = {
-        "type": "dataset",
-        "name": dataset.name,
-        "contents": drop_empty({"url": dataset.identifier}),
-        "classification": dataset.confidentiality,
-    }
-    own = {**_own_digests(subjects), "sourceCategory": ", ".join(dataset.source_category)}
-    if dataset.declared_unverified:
-        own["declaredUnverified"] = ", ".join(dataset.declared_unverified)
-    return _component("data", reference, dataset, data=[drop_empty(described)], properties=_properties(own))
-
-
-def _file(parent: str, file: File) -> dict[str, object]:
-    return {
-        "type": "file",
-        "bom-ref": f"{parent}/{file.name}",
-        "name": file.name,
-        "hashes": _hashes(hex_digests(file.digest)),
-        "properties": _properties({"bytes": str(file.bytes)}),
-    }
-
-
-def _hashes(digests: Digests) -> list[dict[str, str]]:
-    return [{"alg": ALGORITHMS[name], "content": value} for name, value in digests.items() if name in ALGORITHMS]
-
-
-def _own_digests(subjects: tuple[Subject, ...]) -> dict[str, str]:
-    return hex_digests(subjects[0].digest) if subjects else {}
 
 
 def import_bom(data: bytes, where: str) -> Imported:
@@ -230,8 +61,8 @@ def import_bom(data: bytes, where: str) -> Imported:
     _check_ancestors(top, components)
     models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
     unknown, lost = list[str](), Omissions()
-    # An export cites a run's other models. Importing them would make the user their author.
-    components = lost.select(components, _is_described, "components", "a model that was only used, such as a teacher")
+    # An export cites other models, and datasets that are only named. Importing them would make the user their author.
+    components = lost.select(components, _is_described, "components", "only cited, such as a base model or a teacher")
     for component in components:
         kind = component.need("type").text()
         if kind == "machine-learning-model":
@@ -254,7 +85,7 @@ def import_bom(data: bytes, where: str) -> Imported:
 
 
 def _is_described(component: Cursor) -> bool:
-    return component.text_of("type") != "machine-learning-model" or _property(component, "role") is None
+    return component.text_of("type") not in _IMPORTED_TYPES or _property(component, "role") is None
 
 
 def _walk(roots: list[Cursor]) -> list[Cursor]:

@@ -1,16 +1,9 @@
-"""CycloneDX, SPDX and Croissant: round trips here, hostile documents, and each format's own schema where installed.
-
-The schemas' packages are heavy and left to an environment of their own; without them those tests say what they
-skipped. GLASSLOG_SPDX_SCHEMA names SPDX's official JSON schema (3.0.1/rdf/schema.json of spdx-spec's pages), which is
-in no package.
-"""
+"""CycloneDX, SPDX and Croissant: round trips, hostile documents, and each format's own validator where installed."""
 
 from __future__ import annotations
 
 import json
-import os
 import warnings
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -26,18 +19,21 @@ from glasslog.predicates.reference_fields import add_role
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bom import Bom, collect_bom
+from glasslog_lab.formats.bom import collect_bom
 from glasslog_lab.formats.croissant import import_croissant, read_description, write_croissant
-from glasslog_lab.formats.cyclonedx import Version, import_bom, write_bom
+from glasslog_lab.formats.cyclonedx import import_bom
 from glasslog_lab.formats.import_result import Checked, Reference
 from glasslog_lab.formats.model_matching import find_contradiction
 from glasslog_lab.formats.parsing import find_cycle
-from glasslog_lab.formats.spdx import import_document, write_document
+from glasslog_lab.formats.sbom.cyclonedx_writer import write_bom
+from glasslog_lab.formats.sbom.spdx_writer import write_document
+from glasslog_lab.formats.spdx import import_document
 from glasslog_lab.formats.to_attestations import enrich_model
 from lab.formats.world import (
     RECORDS_ROOT,
     ROOT,
     all_statements,
+    bill,
     change,
     dataset_statement,
     file,
@@ -46,14 +42,12 @@ from lab.formats.world import (
     release_statement,
     run_statement,
 )
+from support.claims_ledger import names
 from support.command_line import run_cli
+from support.sbom_validators import VALIDATORS
 
-VERSIONS: tuple[Version, ...] = ("1.6", "1.7")
+VERSIONS = ("1.6", "1.7")
 BARE = Model(name="m", format="files", tensors=0, parameters=0).statement
-
-
-def bill(statements: list[Statement] | None = None) -> Bom:
-    return collect_bom(all_statements() if statements is None else statements)
 
 
 def spdx(statements: list[Statement] | None = None) -> bytes:
@@ -66,7 +60,7 @@ def bare() -> list[Statement]:
 
 def distilled() -> list[Statement]:
     """A model whose run has one other model of each role, named after it, and whose data was generated."""
-    others = tuple(add_role(Resource(name=role.value, digest={TENSORS: bytes(32)}), role) for role in ModelRole)
+    others = tuple(add_role(names(TENSORS, role.value), role) for role in ModelRole)
     data = dataset_statement(generated_by=(Resource(uri="https://api.example/generator"),))
     return [model_statement(), data, run_statement(other_models=others, unnamed_models=2), release_statement()]
 
@@ -81,20 +75,22 @@ def test_exports_show_a_runs_other_models_and_a_datasets_generators(tmp_path: Pa
         return json.loads(outcome.stdout)
 
     bom = export("cyclonedx")
-    roles = {each["bom-ref"]: each["properties"][-1]["value"] for each in bom["components"][1:]}
+    roles = {each["bom-ref"]: each["properties"][-1]["value"] for each in bom["components"] if "data" not in each}
     needed = [[roles[name] for name in each["dependsOn"] if name in roles] for each in bom["dependencies"]]
-    assert needed == [["part", "teacher", "not-stated"], ["generator"]]
+    assert needed == [["base", "part", "teacher", "not-stated"], ["generator", "source-data"]]
     assert "evaluator" in roles.values()
     assert {"name": "glasslog:unnamedModels", "value": "2"} in bom["metadata"]["component"]["properties"]
     assert [model.name for model in import_bom(json.dumps(bom).encode(), "b").models] == ["tiny"]
 
     graph = export("spdx")["@graph"]
     labels = {each["spdxId"]: each["comment"] for each in graph if each.get("comment", "").startswith("role: ")}
-    relations = [each for each in graph if each["type"] == "Relationship"]
+    relations = [each for each in graph if each["type"] == "Relationship" and "License" not in each["relationshipType"]]
     found = {
         labels[end]: each["relationshipType"] for each in relations for end in {each["from"], *each["to"]} & {*labels}
     }
     assert found == {
+        "role: base": "descendantOf",
+        "role: source-data": "descendantOf",
         "role: part": "contains",
         "role: teacher": "dependsOn",
         "role: evaluator": "usesTool",
@@ -114,7 +110,7 @@ def test_exports_show_a_runs_other_models_and_a_datasets_generators(tmp_path: Pa
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_cyclonedx_goes_out_and_comes_back(version: Version) -> None:
+def test_cyclonedx_goes_out_and_comes_back(version: str) -> None:
     data = write_bom(bill(), version)
     assert data == write_bom(bill(list(reversed(all_statements()))), version)
     imported = import_bom(data, "bom.json")
@@ -215,18 +211,6 @@ def test_junk_hash_of_a_bom_is_no_digest() -> None:
 def test_circles_are_found() -> None:
     assert find_cycle({"a": ["b", "c"], "b": ["d"], "c": ["d"]}) is None
     assert find_cycle({"a": ["b"], "b": ["c"], "c": ["b"]}) == "b"
-
-
-@pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize("statements", [all_statements, bare, distilled])
-def test_cyclonedx_keeps_the_official_schema(version: Version, statements: Callable[[], list[Statement]]) -> None:
-    why = "cyclonedx-python-lib[validation] has CycloneDX's schemas"
-    schema = pytest.importorskip("cyclonedx.schema", reason=why)
-    validation = pytest.importorskip("cyclonedx.validation.json", reason=why)
-    validator = validation.JsonStrictValidator(schema.SchemaVersion.from_version(version))
-    data = write_bom(bill(statements()), version).decode()
-    assert validator.validate_str(data) is None
-    assert validator.validate_str(data.replace('"bomFormat"', '"bomFromat"')) is not None
 
 
 # --- SPDX -----------------------------------------------------------------------------------------
@@ -345,7 +329,7 @@ def test_spdx_claims_a_profile_only_where_it_has_what_that_demands() -> None:
     assert claimed(*all_statements()) == {"ai", "dataset"}
     assert claimed(model_statement(), dataset_statement()) == {"dataset"}
     assert claimed(model_statement(), release_statement(), dataset_statement(issued=None)) == {"ai"}
-    assert claimed(model_statement(), dataset_statement(), dataset_statement(issuer=None)) == set()
+    assert claimed(model_statement(), dataset_statement(issuer=None)) == set()
 
 
 def test_long_line_of_descent_is_read() -> None:
@@ -357,38 +341,14 @@ def test_long_line_of_descent_is_read() -> None:
     assert imported.models[0].base_models == (Reference(name="m"),)
 
 
+@VALIDATORS
 @pytest.mark.parametrize("statements", [all_statements, bare, distilled])
-def test_spdx_keeps_the_bindings_of_its_model(statements: Callable[[], list[Statement]]) -> None:
-    """The bindings are made from SPDX's own SHACL model: types, cardinalities, enumerations, patterns."""
-    model = pytest.importorskip("spdx_python_model", reason="spdx-python-model has the bindings of SPDX 3.0.1")
-
-    def load(data: bytes) -> Any:
-        import io
-
-        objects = model.v3_0_1.SHACLObjectSet()
-        model.v3_0_1.JSONLDDeserializer().read(io.BytesIO(data), objects)
-        objects.link()
-        return objects
-
-    data = spdx(statements())
-    objects = load(data)
-    assert len(list(objects.foreach_type(model.v3_0_1.ai_AIPackage))) == 1
-    for one in objects.foreach():
-        assert one.validate() if hasattr(one, "validate") else True
-    with pytest.raises(Exception, match=r".*"):
-        load(change(data, "@graph.0.created", "yesterday"))
-
-
-@pytest.mark.parametrize("statements", [all_statements, bare, distilled])
-def test_spdx_keeps_the_official_schema(statements: Callable[[], list[Statement]]) -> None:
-    schema = os.environ.get("GLASSLOG_SPDX_SCHEMA")
-    if schema is None:
-        pytest.skip("GLASSLOG_SPDX_SCHEMA does not name SPDX's JSON schema")
-    jsonschema = pytest.importorskip("jsonschema", reason="jsonschema judges SPDX's schema")
-    validator = jsonschema.Draft202012Validator(json.loads(Path(schema).read_text()))
-    data = spdx(statements())
-    assert [error.message[:300] for error in validator.iter_errors(json.loads(data))] == []
-    assert list(validator.iter_errors(json.loads(change(data, "@graph.0.created", "yesterday"))))
+def test_an_export_passes_its_formats_validator(form: str, validate: Any, statements: Any) -> None:
+    if form == "spdx":
+        validate(json.loads(spdx(statements())))
+        return
+    for version in VERSIONS:
+        validate(json.loads(write_bom(bill(statements()), version)))
 
 
 # --- Croissant ------------------------------------------------------------------------------------
@@ -570,9 +530,9 @@ def test_croissant_keeps_its_library(tmp_path: Path) -> None:
 
 def test_export_needs_the_right_statements() -> None:
     with pytest.raises(OperatingError, match="EXPORT-01"):
-        write_bom(collect_bom([dataset_statement()]))
+        write_bom(bill([dataset_statement()]))
     with pytest.raises(OperatingError, match="EXPORT-01"):
-        write_bom(collect_bom([model_statement(), model_statement()]))
+        write_bom(bill([model_statement(), model_statement()]))
     with pytest.raises(OperatingError, match="EXPORT-01"):
         collect_bom([])
     broken: Any = json.loads(json.dumps({}))
@@ -582,7 +542,7 @@ def test_export_needs_the_right_statements() -> None:
     with pytest.raises(OperatingError, match=r"EXPORT-01 .*PRED-02"):
         collect_bom([wrong])
     with pytest.raises(OperatingError, match="EXPORT-03"):
-        write_bom(bill(), "1.4")  # type: ignore[arg-type]  # what a caller without types may say
+        write_bom(bill(), "1.4")
 
 
 def test_evaluation_of_an_import_says_that_it_is_self_reported() -> None:

@@ -83,7 +83,7 @@ def test_release_may_say_which_run_a_model_comes_from(tmp_path: Path) -> None:
 def test_data_set_that_nothing_names_is_listed_and_that_is_said(tmp_path: Path) -> None:
     done = write(tmp_path, "cyclonedx", model_statement(), dataset_statement())
     assert "'digits & more' is only listed: no run or evaluation" in done.stderr
-    assert json.loads(done.stdout)["dependencies"][0]["dependsOn"] == []
+    assert json.loads(done.stdout)["dependencies"][0]["dependsOn"] == ["other-model-1"], "only its base"
     assert write(tmp_path, "cyclonedx", model_statement(), dataset_statement(), run_statement()).stderr == ""
     stranger = Dataset(name="wild", source_category=("other",)).statement(Subject("wild", {RECORDS: b"\7" * 32}))
     with pytest.raises(OperatingError, match=r"EXPORT-06 .*'wild'; the run 'run 7' names other datasets"):

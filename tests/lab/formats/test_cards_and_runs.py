@@ -18,18 +18,18 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.autodetect import FORMATS, ImportOptions, detect, import_data, import_path
 from glasslog_lab.formats.bom import collect_bom
 from glasslog_lab.formats.croissant import write_croissant
-from glasslog_lab.formats.cyclonedx import write_bom
 from glasslog_lab.formats.dsse import dump_json
 from glasslog_lab.formats.dvc import import_dvc
 from glasslog_lab.formats.huggingface import import_card, import_pointer, write_card
 from glasslog_lab.formats.import_result import Checked, Imported, Original, RunFacts
 from glasslog_lab.formats.mlflow import import_run_folder, import_run_json
 from glasslog_lab.formats.parsing import format_decimal
+from glasslog_lab.formats.sbom.cyclonedx_writer import write_bom
+from glasslog_lab.formats.sbom.spdx_writer import write_document
 from glasslog_lab.formats.sigstore import TrustedSigners
-from glasslog_lab.formats.spdx import write_document
 from glasslog_lab.formats.to_attestations import apply_allowlist, make_attestations
 from glasslog_lab.formats.wandb import import_wandb
-from lab.formats.world import all_statements, change, dataset_statement, make_statements
+from lab.formats.world import all_statements, bill, change, dataset_statement, make_statements
 
 pytest.importorskip("yaml", reason="PyYAML is in the lab extra")
 
@@ -432,13 +432,12 @@ def test_dvc_and_wandb_are_claims() -> None:
 
 
 def specimens() -> dict[str, bytes]:
-    bill = collect_bom(all_statements())
     return {
         "card": CARD,
         "lfs": pointer(b"x"),
         "mlflow": dump_json(RUN_JSON),
-        "cyclonedx": write_bom(bill),
-        "spdx": write_document(bill, created="2026-03-01T00:00:00Z", supplier="x"),
+        "cyclonedx": write_bom(bill()),
+        "spdx": write_document(bill(), created="2026-03-01T00:00:00Z", supplier="x"),
         "croissant": write_croissant(*collect_bom([dataset_statement()]).datasets[0]),
         "dvc": b"outs:\n- path: a\n",
         "wandb": b'{"storagePolicy": "x", "contents": {}}',

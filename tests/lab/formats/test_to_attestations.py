@@ -21,13 +21,15 @@ from glasslog.predicates.model import Model
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import collect_bom
 from glasslog_lab.formats.croissant import import_croissant, write_croissant
-from glasslog_lab.formats.cyclonedx import import_bom, write_bom
+from glasslog_lab.formats.cyclonedx import import_bom
 from glasslog_lab.formats.file_digests import check_folder
 from glasslog_lab.formats.huggingface import import_card
 from glasslog_lab.formats.import_result import Checked, DatasetFacts, Imported, ModelFacts
-from glasslog_lab.formats.spdx import import_document, write_document
+from glasslog_lab.formats.sbom.cyclonedx_writer import write_bom
+from glasslog_lab.formats.sbom.spdx_writer import write_document
+from glasslog_lab.formats.spdx import import_document
 from glasslog_lab.formats.to_attestations import make_attestations
-from lab.formats.world import ROOT, all_statements, change, dataset_statement, make_statements, model_statement
+from lab.formats.world import ROOT, bill, change, dataset_statement, make_statements, model_statement
 
 CONTENTS = {"config.json": b"{}", "weights/model.safetensors": b"w", "a.csv": b"1,2\n", "b.parquet": b"P"}
 
@@ -41,7 +43,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def bom() -> Imported:
-    return import_bom(write_bom(collect_bom(all_statements())), "bom.json")
+    return import_bom(write_bom(bill()), "bom.json")
 
 
 def croissant(**changes: Any) -> Imported:
@@ -52,7 +54,7 @@ def croissant(**changes: Any) -> Imported:
 
 
 def spdx() -> Imported:
-    data = write_document(collect_bom(all_statements()), created="2026-03-01T00:00:00Z", supplier="x")
+    data = write_document(bill(), created="2026-03-01T00:00:00Z", supplier="x")
     return import_document(data, "s.json")
 
 
@@ -174,9 +176,7 @@ def test_document_that_contradicts_what_was_measured_is_refused() -> None:
     other = replace(bom().models[0], digests={TENSORS: "0" * 64})
     with pytest.raises(OperatingError, match=r"IMPORT-13 .*document's content root differs"):
         make_statements(replace(bom(), models=(other,)), MEASURED)
-    wrong = change(
-        write_bom(collect_bom(all_statements())), "metadata.component.components.0.hashes.0.content", "0" * 64
-    )
+    wrong = change(write_bom(bill()), "metadata.component.components.0.hashes.0.content", "0" * 64)
     with pytest.raises(OperatingError, match=r"IMPORT-13 .*config.json differs from the digest"):
         make_statements(import_bom(wrong, "bom.json"), model_statement())
 

@@ -33,6 +33,8 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
+from glasslog_lab.formats.sbom.contents import Sbom
+from glasslog_lab.formats.sbom.given_attestations import collect_unlogged
 from glasslog_lab.formats.to_attestations import make_attestations
 
 ROOT = sha256(b"tensors").digest()
@@ -159,6 +161,11 @@ def release_statement() -> Statement:
 
 def all_statements() -> list[Statement]:
     return [model_statement(), dataset_statement(), run_statement(), evaluation_statement(), release_statement()]
+
+
+def bill(statements: list[Statement] | None = None) -> Sbom:
+    """The SBOM of some attestations without a log, by default of `all_statements`."""
+    return collect_unlogged(all_statements() if statements is None else statements)[0]
 
 
 FILES = {

@@ -1,4 +1,4 @@
-"""Find the models, datasets and pins whose lineage includes some weights or records (claims.md, Q26).
+"""Find the models, datasets and pins whose lineage includes some weights or records (claims.md, Q25).
 
 ``withdraw`` and ``model lineage --descendants`` both ask ``list_descendants``. It decides by the lineage that the
 verdict follows. Its ``Candidates`` only say where to look: in a whole audited log, or in the results of searches.
