@@ -15,6 +15,7 @@ from glasslog_cli.output import print_error
 from glasslog_cli.output_options import is_output
 from glasslog_cli.pasted_values import clean_parameter
 from glasslog_cli.plain_values import read_plainly
+from glasslog_cli.repeated_options import refuse_second_values
 from glasslog_host import contexts
 from glasslog_host.advice import CommandInterface, running_command
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
@@ -44,6 +45,7 @@ class Command(TyperCommand):
         typed = self._read_typed(ctx, args)
         if "help" in typed:
             return super().parse_args(ctx, args)
+        refuse_second_values(self, ctx, args)
         for parameter in self.params:
             takes_only_file = "--node" in parameter.opts and parameter.metavar == "FILE"
             if takes_only_file and str(typed.get(parameter.name or "")).startswith(_ADDRESS_SCHEMES):
