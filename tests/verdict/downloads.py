@@ -125,9 +125,16 @@ def _make_pipeline_files(number, variant):
     return files
 
 
+def _make_assembly_files(number, variant):
+    """A pipeline whose VAE is, byte for byte, the download `tensors-VARIANT-plain`."""
+    component = _make_tensor_files(int(variant), "plain")["model.safetensors"]
+    return _make_pipeline_files(number, "plain") | {"vae/diffusion_pytorch_model.safetensors": component}
+
+
 _FILE_MAKERS = {
     "tensors": _make_tensor_files,
     "joblib": _make_joblib_files,
     "gguf": _make_gguf_files,
     "pipeline": _make_pipeline_files,
+    "assembly": _make_assembly_files,
 }

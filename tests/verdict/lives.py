@@ -30,14 +30,14 @@ class Released:
     download: Download
     model: Entry
     release: Entry
-    base: Released | None
+    parents: tuple[Released, ...]
     withdrawn_as: str | None = None
     is_vetoed: bool = False
     flagged_by: str | None = None
 
     @property
     def lineage(self):
-        return [self] if self.base is None else [self, *self.base.lineage]
+        return [self, *(ancestor for parent in self.parents for ancestor in parent.lineage)]
 
     @property
     def is_recalled(self):
@@ -77,25 +77,38 @@ class Life:
         """Whether an honest validator serves a recent checkpoint."""
         return CURRENT in self.copies.values()
 
-    def publish(self, base=None, author=None, name=None):
+    def publish(self, parents=(), author=None, name=None, download=None):
         number = len(self.releases)
         author = author or self.random.choice(PUBLISHERS)
-        download = get_download(f"tensors-{number}-plain")
-        bases = () if base is None else (Reference(MODEL, base.download.listed.root, base.model.id),)
+        download = download or get_download(f"tensors-{number}-plain")
+        bases = tuple(Reference(MODEL, parent.download.listed.root, parent.model.id) for parent in parents)
         model = self.writer.attest(author, Model(name or f"model-{number}", download.listed, bases))
         release = self.writer.attest(author, Release(model.id, str(number), download.listed))
-        self.releases.append(Released(author, download, model, release, base))
+        self.releases.append(Released(author, download, model, release, tuple(parents)))
 
     def derive(self):
-        self.publish(base=self.random.choice(self.releases))
+        self.publish([self.random.choice(self.releases)])
+
+    def merge(self):
+        if len(self.releases) < 2:
+            self.publish()
+        self.publish(self.random.sample(self.releases, min(len(self.releases), self.random.randint(2, 3))))
+
+    def assemble(self):
+        """Release a pipeline with a new UNet, and the files of an earlier release as its VAE."""
+        numbers = [number for number, each in enumerate(self.releases) if each.download.name.startswith("tensors")]
+        number = self.random.choice(numbers)
+        self.publish([self.releases[number]], download=get_download(f"assembly-{len(self.releases)}-{number}"))
 
     def republish(self):
         """Release corrected weights as the next version of a model."""
         earlier = self.random.choice(self.releases)
-        self.publish(earlier.base, earlier.author, earlier.model.body.name)
+        self.publish(earlier.parents, earlier.author, earlier.model.body.name)
 
     def withdraw(self):
-        released = self.random.choice(self.releases)
+        # Half of the withdrawals go to a parent of the newest release, so that each position in a merge gets some.
+        candidates = self.random.choice([self.releases, self.releases[-1].parents or self.releases])
+        released = self.random.choice(candidates)
         if released.withdrawn_as is not None:
             return
         released.withdrawn_as = self.random.choice([*CAUSES, "superseded"])
@@ -137,7 +150,8 @@ class Life:
 def make_life(seed):
     life = Life(seed)
     life.publish()
-    steps = [life.publish, life.derive, life.derive, life.republish, life.withdraw, life.withdraw, life.veto, life.flag]
+    releases = [life.publish, life.derive, life.merge, life.assemble, life.republish]
+    steps = [*releases, life.withdraw, life.withdraw, life.withdraw, life.veto, life.flag]
     for _ in range(life.random.randint(3, 6)):
         life.history.append(life.writer.snapshot())
         life.random.choice(steps)()

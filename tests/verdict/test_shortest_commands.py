@@ -24,7 +24,8 @@ from verdict.lives import APPROVER, BOASTING, CURRENT, DOWN, FROZEN, PUBLISHERS,
 
 LIVES = int(os.environ.get("GLASSLOG_LIVES", "40"))
 LIVES_PER_TEST = 10
-LANDING_SEEDS = (0, 1, 2, 3)
+LANDING_SEEDS = (0, 2, 5, 9)  # 2 has no recent copy; 5 and 9 withdraw a component and a parent of a merge
+OTHER_SEEDS = [seed for seed in range(LIVES) if seed not in LANDING_SEEDS]
 DAY = 86_400
 
 
@@ -142,7 +143,7 @@ def list_wrong_answers(scene, answers):
         pytest.param(LANDING_SEEDS, id="landing"),
         *(
             pytest.param(seeds, id=f"from {seeds[0]}", marks=pytest.mark.extended)
-            for seeds in batched(range(len(LANDING_SEEDS), LIVES), LIVES_PER_TEST, strict=False)
+            for seeds in batched(OTHER_SEEDS, LIVES_PER_TEST, strict=False)
         ),
     ],
 )
