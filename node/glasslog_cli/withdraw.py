@@ -184,6 +184,7 @@ def _describe_dataset(dataset: Mapping[str, Any]) -> str:
 
 def _describe_effect(result: WithdrawResult) -> Iterator[str]:
     from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
+    from glasslog_api.publish.author_search import split_author
     from glasslog_api.withdraw.release import VetoResult
 
     for dataset in result.datasets:
@@ -194,8 +195,13 @@ def _describe_effect(result: WithdrawResult) -> Iterator[str]:
         )
         step = format_command("withdraw", dataset["records_root"], reason=result.reason)
         yield _row("but not to", f"{text}. If they are the same: {step}")
-    for affected in filter(None, (_join_pins(result.pins), _join_titles(result.releases))):
+    # Another author's release is refused only by readers who accept whoever withdraws (VD5).
+    of_others = [title for title in result.releases if split_author(title)[0] is not None]
+    own = [title for title in result.releases if title not in of_others]
+    for affected in filter(None, (_join_pins(result.pins), _join_titles(own))):
         yield _row("applies to", affected)
+    if of_others:
+        yield _row("applies to", f"{_join_titles(of_others)}, only for readers who also accept {result.publisher}")
     for copy in result.copies if isinstance(result, VetoResult) else ():
         if "pin" in copy:
             what = f"{_join_pins([copy['pin']])}, pinned by {copy['pinned_by']}"

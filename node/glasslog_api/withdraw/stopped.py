@@ -15,10 +15,11 @@ from glasslog.claims.index.withdrawals import (
     Contents,
     identify_weights,
     is_for_cause,
-    list_lasting_causes,
     list_sharing,
     list_withdrawals,
 )
+from glasslog.claims.lineage.lineage_parts import group_cited, list_parts
+from glasslog.claims.verdict.withdrawal_checks import check_other_authors
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
@@ -94,14 +95,28 @@ def find_stopped(
     others, other_pins = search.read(entries, Pin)
 
     def is_refused(work: Claim[Predicate], contents: Contents) -> bool:
-        causes = list_lasting_causes(own, identify_weights(contents), [author])
-        is_reached = any(cause.withdrawal.index == withdrawal.index for cause in causes)
+        # This is the verdict's own step for a reader who accepts the author who withdraws.
+        objections = check_other_authors(own.everyone, work, identify_weights(contents), [author])
+        is_reached = any(withdrawal.index in objection.indices for objection in objections)
         return is_reached and work.disowned_at is None and not list_withdrawals(others, work)
 
     pins += (pin for pin in other_pins if is_refused(pin, pin))
     other_releases = _list_releases(others, entries)
-    releases += (each for each in other_releases if is_refused(each.release, each.model))
+    for each in other_releases:
+        if is_refused(each.release, each.model) and not _cites(others, each.model, named):
+            releases.append(each)
     return Stopped(author, in_log_order(pins), releases)
+
+
+def _cites(claims: Claims, model: Claim[Model], named: Sequence[Contents]) -> bool:
+    """Return whether a model contains withdrawn weights and cites them, as a pipeline does with a component.
+
+    It is then a dependent, which every reader refuses, and not only those who accept the author who withdraws.
+    """
+    if model.weights is None or any(work.weights == model.weights for work in named):
+        return False
+    cited = group_cited(list_parts(claims.effective().by(model.author), Model, model.weights))
+    return any((work.weights, work.author) in cited for work in named if isinstance(work.predicate, Model))
 
 
 def list_related(own: Claims, named: Sequence[Contents]) -> list[Claim[Predicate]]:
