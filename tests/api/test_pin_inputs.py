@@ -3,9 +3,10 @@
 import pytest
 
 from glasslog.predicates._source_names import list_base_sources
+from glasslog_api.parts.declared_parents import read_declarations
 from glasslog_api.parts.model_cards import refer_to_bases
 from glasslog_api.pin.targets import is_selected
-from glasslog_lab.formats.huggingface import add_adapter_base, read_declared
+from glasslog_lab.formats.huggingface import read_declared
 from support.command_line import run_cli
 
 
@@ -117,8 +118,9 @@ def test_a_card_that_the_hub_reads_keeps_its_licence_and_base(start):
 def test_a_licence_name_adds_to_a_standard_licence_and_an_adapter_declares_its_base():
     declared = read_declared(b"---\nlicense: mit\nlicense_name: acme-noncommercial\n---\n")
     assert declared.licence == "MIT AND LicenseRef-acme-noncommercial"
-    assert add_adapter_base(declared, b'{"base_model_name_or_path": "org/base"}').base_models == ("org/base",)
-    assert add_adapter_base(declared, b"[]") == declared
+    adapter = {"adapter_config.json": b'{"base_model_name_or_path": "org/base"}'}
+    assert read_declarations(adapter.get).base_models == ("org/base",)
+    assert read_declarations({"adapter_config.json": b"[]"}.get).base_models == ()
 
 
 @pytest.mark.parametrize(

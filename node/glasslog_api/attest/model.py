@@ -121,7 +121,8 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         architecture: Its architecture, as its configuration names it.
         description: One paragraph about it.
         tokenizer: Its tokenizer's file, cited by digest.
-        base_model: What it was made from: locations, attestation files, content roots, URIs or names.
+        base_model: What it was made from: locations, attestation files, content roots, URIs or names. The
+            parents that its files name are added, as in ``publish``.
         base_model_relation: ``finetune``, ``adapter``, ``merge``, ``quantized`` or ``distilled``.
         run: The journal of the run that produced it, or a folder of journals.
         made_from: Locations of the weights that it was derived from. The derivation is recomputed and compared.
@@ -154,7 +155,8 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
 
     Raises:
         OperatingError: FILE-nn, LOCATION-nn, WEIGHTS-nn the model cannot be read; MODEL-06, MODEL-08 it has another
-            origin; ATTEST-nn, PRED-nn an invalid reference or field; GATE-nn, CLIENT-nn it was not accepted.
+            origin; MODEL-15 a parent is omitted; ATTEST-nn, PRED-nn an invalid reference or field; GATE-nn, CLIENT-nn
+            it was not accepted.
 
     Example:
         >>> model = glasslog.attest_model("model", name="smol-sums", license="Apache-2.0")
@@ -266,6 +268,13 @@ def _attest(
     origin = None if find_origin is None else find_origin(location, measured)
     if origin is not None:
         facts |= origin.fields
+    if facts["base_model"] or _may_name_parents(location, measured):
+        from glasslog_api.attest.model_parents import complete_parents  # slow to import
+
+        words = list_values(declared.base_model)
+        facts = complete_parents(
+            location, measured, facts, bases, words, request, read=reader.read_source, submitter=submitter
+        )
     statement = _build_statement(measured, facts, outputs.tensors, outputs.manifest)
     for note in measured.list_notes(is_chosen=reader.weights is not None):
         notes(note)
@@ -278,6 +287,16 @@ def _attest(
         origin=None if origin is None else origin.value,
         origin_lines=() if origin is None else origin.lines,
     )
+
+
+def _may_name_parents(location: Location, measured: ModelMeasurement) -> bool:
+    """Return whether a model's files can lead to a parent. Otherwise no log has to be opened."""
+    if not location.is_folder:
+        return False
+    from glasslog_api.parts.declared_parents import PIPELINE_INDEX, list_declared_parents
+
+    names = {file.name for file in measured.files}
+    return PIPELINE_INDEX in names or bool(list_declared_parents(location, names))
 
 
 def _check_secrets(location: Location, measured: ModelMeasurement, waive: Waive) -> None:

@@ -13,6 +13,13 @@ from glasslog.predicates.field_types import Resource
 from glasslog.predicates.hub_licence_ids import name_custom_licence
 from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
+from glasslog_api.parts.declared_parents import (
+    ADAPTER_CONFIGURATION,
+    CARD_BYTES_MAX,
+    CARD_NAME,
+    read_declarations,
+    read_optional_file,
+)
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.hub.hub_addresses import HubPin
 from glasslog_artifacts.hub.hub_errors import GONE, Failure, Foreign, HubError
@@ -20,22 +27,14 @@ from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_artifacts.hub.hub_transfers import read_past_cache
 from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
+from glasslog_lab.formats.huggingface import UNREADABLE_BASE
 from glasslog_lab.formats.safe_yaml import load_yaml
 
-CARD_NAME = "README.md"
-ADAPTER_CONFIGURATION = "adapter_config.json"
-CARD_BYTES_MAX = 16 << 20
 BASES_MAX = 64
 _NAME_CHARACTERS_MAX = 200
 _LOCATION = re.compile(r"[/\\]")
 _OPTIONAL = (Failure.NO_ANSWER,)  # a release can cite its base without the Hub
 _FRONT_MATTER = re.compile(rb"\s*---[ \t]*\r?\n(.*?)\r?\n---", re.DOTALL)
-
-
-def read_card(card: bytes | None, adapter_configuration: bytes | None) -> DeclaredFacts:
-    """Return what a model card declares, with the base that an adapter's configuration names. Either may be absent."""
-    return add_adapter_base(read_declared(card or b""), adapter_configuration)
 
 
 def list_stated_licences(card: bytes) -> list[str]:
@@ -128,7 +127,9 @@ def fetch_card(source: str, rename: Callable[[str], str | None]) -> CardClaims:
     if info is None or info.private:  # the user's token may open a private card, but the log is public
         return CardClaims()
     commit = HubPin(repository, str(info.sha))
-    declared = read_card(_download_card(commit, CARD_NAME), _download_card(commit, ADAPTER_CONFIGURATION))
+    # The Hub limits the rate of requests, so the rarer files are asked for only if it lists them.
+    names = {CARD_NAME, ADAPTER_CONFIGURATION, *(file.rfilename for file in info.siblings or ())}
+    declared = read_declarations(lambda name: _download_card(commit, name) if name in names else None)
     return CardClaims(declared.licence, refer_to_bases(declared.base_models, rename, source))
 
 
@@ -171,9 +172,15 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
             return _download_card(pin, name, _OPTIONAL) if is_url else None
         return None
 
-    data = (_read_file(location, CARD_NAME) if is_here else None) or download(CARD_NAME)
-    adapter = _read_file(location, ADAPTER_CONFIGURATION) if is_here else download(ADAPTER_CONFIGURATION)
-    declared = read_card(data, adapter)
+    def read(name: str) -> bytes | None:
+        if not is_here:
+            return download(name)
+        data = read_optional_file(location, name)
+        if name == CARD_NAME:  # a loader does not cache the card
+            return data or download(name)
+        return data
+
+    declared = read_declarations(read)
     bases = refer_to_bases(declared.base_models, rename, HUB_PREFIX + pin.repository)
     return pin_base(pin.repository, pin.commit, root, CardClaims(declared.licence, bases))
 
@@ -181,12 +188,6 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
 def drop_card(reference: Resource) -> Resource:
     """Return a reference without a card's claims, which depend on the release and on whether the Hub answered."""
     return reference if read_pin(reference) is None else replace(reference, annotations=None)
-
-
-def _read_file(location: Location, name: str) -> bytes | None:
-    with suppress(OperatingError):
-        return location.read_file(name, CARD_BYTES_MAX)
-    return None
 
 
 def _download_card(pin: HubPin, name: str, tolerated: Collection[Failure] = ()) -> bytes | None:

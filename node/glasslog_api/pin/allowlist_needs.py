@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple
 from glasslog.claims.verdict.ancestor_licences import Ancestor
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.text.quoting import quote_source
-from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME, read_card
+from glasslog_api.parts.declared_parents import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.history import PinHistory
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.source_files import SourceFiles
@@ -20,6 +20,7 @@ from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_
 from glasslog_artifacts.hub.hub_errors import is_gone
 from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.errors import OperatingError
+from glasslog_lab.formats.huggingface import read_declared
 
 _REFERENCES_MAX = 64  # for one model, because the Hub limits the rate of requests
 _EXCUSE = 'its rule has accept_warnings = ["outside-reference"]'
@@ -140,5 +141,7 @@ def _may_have_licence(head: HubCommit | None) -> bool:
         return True
     card = head.files.get(CARD_NAME)
     return (
-        card is not None and card.size <= CARD_BYTES_MAX and read_card(head.read(CARD_NAME), None).licence is not None
+        card is not None
+        and card.size <= CARD_BYTES_MAX
+        and read_declared(head.read(CARD_NAME) or b"").licence is not None
     )

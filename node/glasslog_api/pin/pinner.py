@@ -28,7 +28,7 @@ from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.text.plurals import count_of
 from glasslog.text.quoting import quote_source
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
+from glasslog_api.parts.declared_parents import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds
 from glasslog_api.pin.ancestor_cards import add_ancestor_cards
 from glasslog_api.pin.dialogue import Dialogue, find_dialogue

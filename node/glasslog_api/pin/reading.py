@@ -21,7 +21,8 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.schema import LIST_ITEMS_MAX
 from glasslog.publishers.statements import INNER_BYTES_MAX
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
+from glasslog_api.parts.declared_parents import read_declarations
+from glasslog_api.parts.model_cards import BASES_MAX, refer_to_bases
 from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.weights_choice import rank_weights
 from glasslog_api.verify.files.model_files import cite_main, digest_manifest
@@ -221,7 +222,7 @@ def add_card(
     pin: Pin, read: Callable[[str], bytes | None], rename: Callable[[str], str | None], on_note: OnNote
 ) -> Pin:
     """Return a pin with its card's claims. ``read`` gives a file, and ``rename`` is as for ``refer_to_bases``."""
-    declared = read_card(read(CARD_NAME), read(ADAPTER_CONFIGURATION))
+    declared = read_declarations(read)
     for problem in declared.problems:
         on_note(f"The model card is not quoted completely: {problem}.")
     if len(declared.base_models) > BASES_MAX:

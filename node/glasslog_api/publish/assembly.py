@@ -14,42 +14,28 @@ from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import Statement
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.field_types import HEAD, TENSORS, Resource
-from glasslog.predicates.model import EXPORT_FORMATS, Model, read_pin
+from glasslog.predicates.field_types import HEAD, Resource
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.arguments import (
     Ask,
     NoteCollector,
     OnProgress,
 )
-from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.attest.logged_runs import find_logged_run
-from glasslog_api.attest.publisher_references import add_author
 from glasslog_api.attest.submission import NOT_SENT, refuse_contradictions
-from glasslog_api.parts import runs
-from glasslog_api.parts.model_cards import cite_hub_base
-from glasslog_api.publish.base_citation import (
-    cite_base,
-    describe_citation,
-    find_attested_base,
-    find_base_by_author,
-    find_proved_base,
-)
-from glasslog_api.publish.base_commit import choose_base_commit, find_unnamed_commit
-from glasslog_api.publish.base_privacy import BasePrivacy
 from glasslog_api.publish.datasets import ReleaseDatasets
 from glasslog_api.publish.file_selection import FileSelection
-from glasslog_api.publish.folder_warnings import list_uncited_base_warnings
 from glasslog_api.publish.other_models import NamedModel, OtherModelsFinder
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.parent_resolution import Parent, ParentResolver, describe_proved
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.provenance import OtherModels, Provenance, RecordedRun
+from glasslog_api.publish.release_lineage import ReleaseLineage, find_lineage
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.publish.terms_check import list_terms_warnings, list_unasked_conflicts
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_artifacts.files.locations import Location
-from glasslog_artifacts.hub.hub_addresses import HubPin
 from glasslog_artifacts.model_layout import RECORDS_FOLDER, is_metadata
 from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
@@ -81,7 +67,7 @@ class PublishRequest:
     results: Sequence[EvaluationResult]
     harness: str | None
     run: Sequence[Path] | bool | None
-    base: str | None
+    bases: Sequence[str]
     base_publisher: str | None
     adapters: Sequence[Path]
     operation: str | None
@@ -102,7 +88,7 @@ class PublishRequest:
     @property
     def names_lineage(self) -> bool:
         """Whether the caller says where the model comes from."""
-        return self.run is not None or any((self.base, self.base_publisher, self.adapters, self.operation, self.data))
+        return self.run is not None or any((self.bases, self.base_publisher, self.adapters, self.operation, self.data))
 
     def count_bytes(self, location: Location) -> Progress:
         """Return the callback that reports the progress of reading a location."""
@@ -143,40 +129,23 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     empty.check_version(request.description)
     if not request.again:
         empty.check_files_not_withdrawn()
-    own, root = empty.own, empty.measured.content_root
-    base = find_attested_base(request.base, own)
-    by_weights = request if base is None else replace(request, base=None)
-    provenance = _find_provenance(by_weights, empty.measured, is_optional=empty.earlier is not None)
-    provenance = _cite_used_commit(empty, provenance)
-    if request.base_publisher is not None:
-        if base is not None:
-            refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
-        base = find_base_by_author(provenance, request.base_publisher, own)
-    if base is not None:
-        provenance = provenance.with_base_of(base.digests(TENSORS))
-        parent_root, base_roots = digest_of(provenance.base_reference, TENSORS), base.digests(TENSORS)
-        is_parent = parent_root in base_roots if base_roots else parent_root is None
-        if provenance.stages and empty.measured.format in EXPORT_FORMATS and not is_parent:
-            provenance = provenance.with_output_as_base(None, None)  # the model that was exported
-        provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
-        if not is_id(request.base or ""):  # an id does not say whose entry the user means
-            provenance = _name_base_author(empty, provenance, base)
-        request.on_note(note)
-    provenance, unasked = _hide_private_bases(empty, provenance)
-    inputs = _read_inputs(empty, request, provenance, datasets)
-
-    proved = find_proved_base(provenance, own, request.on_note) if base is None else None
-    if proved is None:
-        empty.note_uncited(provenance.base_reference)
-        has_base = provenance.base_reference is not None or provenance.run_parent is not None
-        uncited = [] if has_base or empty.earlier else list_uncited_base_warnings(request.location, request.files)
-        assembled = _add_warnings(_assemble(empty, request, provenance, inputs), request, *uncited)
-    else:
-        assembled = _assemble_with_proved_base(empty, request, provenance, inputs, proved)
-    unknown = (*unasked, *_warn_of_unknown_origins(provenance, own))
+    own = empty.own
+    lineage = _find_lineage(empty, request)
+    inputs = _read_inputs(empty, request, lineage.provenance, datasets)
+    assembled = _assemble_with_proofs(empty, request, lineage, inputs)
+    unknown = (*lineage.resolver.privacy.warnings, *_warn_of_unknown_origins(lineage.provenance, own))
     for warning in unknown:
         request.on_note(f"Warning: {warning.fact}. Next: {warning.next_step}.")
     return replace(assembled, warnings=(*assembled.warnings, *unknown))
+
+
+def _find_lineage(empty: ReleasePlan, request: PublishRequest) -> ReleaseLineage:
+    def read(location: Location) -> ModelMeasurement:
+        follow, on_read = request.files.follow_links, request.count_bytes(location)
+        return measure(location, digests=["tensors"], skip=is_metadata, follow=follow, on_read=on_read)
+
+    released = None if empty.earlier is None else empty.earlier.released.model.predicate.base_model
+    return find_lineage(request, empty, ParentResolver(empty.own, read, request.on_note, released))
 
 
 def _warn_of_unknown_origins(provenance: Provenance, own: OwnEntries) -> Iterator[Reason]:
@@ -194,71 +163,56 @@ def _warn_of_unknown_origins(provenance: Provenance, own: OwnEntries) -> Iterato
             yield Reason("unknown-origin", fact, "name those weights with --base, or their records folder with --run")
 
 
-def _name_base_author(empty: ReleasePlan, provenance: Provenance, base: Claim[Model]) -> Provenance:
-    """Name the cited base's author if its attestation was copied, unless this repeats a release that named none."""
-    reference, lookup = provenance.base_reference, empty.own.lookup
-    released = () if empty.earlier is None else empty.earlier.released.model.predicate.base_model
-    if reference is None or lookup is None or any("author" not in (each.annotations or {}) for each in released):
-        return provenance
-    return replace(provenance, base_reference=add_author(reference, base.author, lookup))
-
-
-def _assemble_with_proved_base(
-    empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs, proved: Claim[Model]
+def _assemble_with_proofs(
+    empty: ReleasePlan, request: PublishRequest, lineage: ReleaseLineage, inputs: _Inputs
 ) -> Assembled:
-    """Cite the release that the base's proof file names, even if it was withdrawn or its licence forbids this use.
+    """Cite the releases that the parents' proof files name, even if one was withdrawn or its licence forbids this use.
 
-    The user did not ask for this citation, so it must not stop a publication.
+    The user did not ask for these citations, so they must not stop a publication.
     """
-    held: list[str] = []  # the notes, until it is clear that this attempt is the one that is sent
+
+    def attempt(cited: Sequence[Parent]) -> tuple[Assembled, list[str]]:
+        held = list[str]()  # the notes, until it is clear that this attempt is the one that is sent
+        tolerated = _BASE_RULES if cited else ()
+        plan = replace(empty, on_note=held.append)
+        return _assemble(plan, request, lineage.citing(cited), inputs, tolerated), held
+
+    cited = lineage.unasked
+    if not cited:
+        return _add_warnings(_assemble(empty, request, lineage.citing([]), inputs), request, *lineage.omitted)
+
+    warnings = list(lineage.omitted)
     try:
-        cited = cite_base(provenance, proved, empty.measured.content_root, empty.own.author)
-        cited = _name_base_author(empty, cited, proved)
-        assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _BASE_RULES)
-    except OperatingError as error:
-        assembled = _assemble(empty, request, provenance, inputs)
-        if empty.earlier is not None:  # a repeated release keeps its logged lineage, with or without the citation
-            return _add_warnings(assembled, request)
-        cause = error.fact.removeprefix(NOT_SENT)
-        fact = f"the base's release by {proved.author} is not cited, because with that citation {cause}"
-        warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")
-        return _add_warnings(assembled, request, warning)
-    if assembled.has_conflicts:  # a conflict that exists without the citation still stops the publication
-        _assemble(replace(empty, on_note=list[str]().append), request, provenance, inputs)
+        assembled, held = attempt(cited)
+    except OperatingError:
+        # Find the citations that fail, so that one of them does not cost the others.
+        cited = []
+        assembled, held = attempt(cited)
+        for parent in lineage.unasked:
+            try:
+                assembled, held = attempt([*cited, parent])
+            except OperatingError as error:
+                if empty.earlier is None:  # a repeated release keeps its logged lineage, with or without the citation
+                    warnings.append(_warn_of_uncited(parent, error))
+            else:
+                cited.append(parent)
+    else:
+        if assembled.has_conflicts:  # a conflict that exists without the citations still stops the publication
+            attempt([])
     if empty.earlier is None:
-        held.insert(0, f"{describe_citation(provenance, proved)} The proof file beside its weights names that release.")
+        for parent in cited:
+            if parent.proved is not None:
+                request.on_note(describe_proved(parent, is_only=parent is lineage.base and not lineage.others))
     for line in held:
         request.on_note(line)
-    return _add_warnings(assembled, request)
+    return _add_warnings(assembled, request, *warnings)
 
 
-def _cite_used_commit(plan: ReleasePlan, provenance: Provenance) -> Provenance:
-    """Return the provenance with the commit of its base that was used. Raises as ``choose_base_commit``."""
-    location, root = provenance.base_location, digest_of(provenance.base_reference, TENSORS)
-    if location is None or root is None or (head := find_unnamed_commit(location)) is None:
-        return provenance
-    if plan.earlier is None:
-        used = choose_base_commit(location, root, plan.own, plan.on_note, is_proved=provenance.is_base_recomputed)
-    else:  # the lineage of a logged release cannot change, so repeating the command cites the same commit
-        cited = filter(None, map(read_pin, plan.earlier.released.model.predicate.base_model))
-        same = (each for each in cited if (each.repository, each.root) == (head.repository, root))
-        used = next((HubPin(each.repository, each.commit) for each in same), None)
-    if used is None or used == location.pin:
-        return provenance
-    return replace(provenance, base_reference=cite_hub_base(location, used, root))
-
-
-def _hide_private_bases(plan: ReleasePlan, provenance: Provenance) -> tuple[Provenance, list[Reason]]:
-    """Return the provenance without private repositories' names, and a warning if the Hub could not be asked."""
-    released = () if plan.earlier is None else plan.earlier.released.model.predicate.base_model
-    privacy = BasePrivacy(plan.own, plan.on_note, logged=released)
-    provenance = replace(
-        provenance,
-        stages=tuple(replace(stage, base=stage.base and privacy.hide(stage.base)) for stage in provenance.stages),
-        base_reference=provenance.base_reference and privacy.hide(provenance.base_reference),
-        run_base=provenance.run_base and privacy.hide(provenance.run_base),
-    )
-    return provenance, privacy.warnings
+def _warn_of_uncited(parent: Parent, error: OperatingError) -> Reason:
+    cause = error.fact.removeprefix(NOT_SENT)
+    author = "its author" if parent.proved is None else parent.proved.author
+    fact = f"the base's release by {author} is not cited, because with that citation {cause}"
+    return Reason("base-not-cited", fact, f"check with {author} that you may build on the base")
 
 
 def _read_inputs(
@@ -393,31 +347,6 @@ def _list_warnings(claims: Claims, release: Claim[Predicate]) -> Iterator[Reason
             yield Reason(
                 objection.code.value, objection.fact, "correct that, because `verify` will refuse this release"
             )
-
-
-def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:
-    """Find the model's training run and base model. If the release is already logged, their files may be missing."""
-
-    def read(location: Location) -> ModelMeasurement:
-        follow, on_read = request.files.follow_links, request.count_bytes(location)
-        return measure(location, digests=["tensors"], skip=is_metadata, follow=follow, on_read=on_read)
-
-    try:
-        return runs.find_provenance(
-            request.location,
-            measured,
-            read,
-            request.on_note,
-            run=request.run,
-            base=request.base,
-            adapters=request.adapters,
-            operation=request.operation,
-            dry_run=request.dry_run,
-        )
-    except OperatingError:
-        if request.names_lineage or not is_optional:
-            raise
-        return Provenance()
 
 
 def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> Statement | None:

@@ -6,23 +6,21 @@ No author is ever chosen by digest, because anybody can attest any weights.
 from __future__ import annotations
 
 import os
-from dataclasses import replace
 from typing import NoReturn, cast
 
 from glasslog.claims.index.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
+from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import is_id
-from glasslog_api.attest.publisher_references import add_id, find_by_id, list_copies, list_places
+from glasslog_api.attest.publisher_references import find_by_id, list_copies, list_places
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.provenance import Provenance
-from glasslog_api.verify.search.proof_file import proof_name, read_proof
+from glasslog_api.verify.search.proof_file import read_proof
 from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.model_digests import measure
@@ -119,7 +117,7 @@ def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | No
     try:
         released = None if own.lookup is None else read_proved(location, own.lookup)
     except OperatingError, ProtocolError:
-        return None  # `find_proved_base` says why
+        return None  # `ParentResolver.add_proof` says why
     if released is None or released.root is not None:
         return None
     measured = measure(location, skip=is_metadata, digests=["sha256"], as_files=True)
@@ -148,22 +146,6 @@ def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) ->
     raise OperatingError("PUBLISH-01", f"{quote(author)} has not attested the base model", step)
 
 
-def find_proved_base(provenance: Provenance, own: OwnEntries, on_note: OnNote) -> Claim[Model] | None:
-    """Return the model attestation of the release that the base's proof file names; None if there is none to cite."""
-    location = provenance.base_location
-    if location is None or own.lookup is None:
-        return None
-    try:
-        released = read_proved(location, own.lookup)
-        root = digest_of(provenance.base_reference, TENSORS)
-        if released is not None and root not in (released.root, *released.model.digests(TENSORS)):
-            refuse("PUBLISH-07", f"it is for {released.title}, which has other weights")
-    except (OperatingError, ProtocolError) as error:
-        on_note(f"The base's {proof_name(location)} is not used to cite its release: {error.fact}.")
-        return None
-    return None if released is None else released.model
-
-
 def read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
     """Compare the proof's release with the log that is being published to, which needs no second trust policy."""
     proof = read_proof(location, None)
@@ -186,21 +168,19 @@ def read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
     raise OperatingError("PUBLISH-07", f"its release is not in {lookup.origin}")
 
 
-def cite_base(provenance: Provenance, base: Claim[Model], weights: bytes | None, author: str) -> Provenance:
-    """Return the provenance of an author's model with the content root ``weights``, with its base cited by id.
+def check_base(reference: Resource | None, base: Claim[Model], weights: bytes | None) -> Resource:
+    """Return the reference to which to add an attestation, for the base of a model with the content root ``weights``.
 
     Raises:
         OperatingError: PUBLISH-07, ``base`` is about other weights; PUBLISH-01, it is about the model itself.
     """
-    reference, attested = provenance.base_reference, base.digest(TENSORS)
+    attested = base.digest(TENSORS)
     if digest_of(reference, TENSORS) not in (None, *base.digests(TENSORS)):
         fact = f"the attestation at log index {base.index} is not about the weights that the model was made from"
         refuse("PUBLISH-07", fact, "cite the attestation of those weights")
     if attested is not None and attested == weights:
         refuse("PUBLISH-01", f"the attestation at log index {base.index} is about this model", "leave out --base")
-    identifier = choose_id(base, author)
-    reference = reference or Resource(digest={STATEMENT: identifier} if attested is None else {TENSORS: attested})
-    return replace(provenance, base_reference=add_id(reference, identifier))
+    return reference or Resource(digest={} if attested is None else {TENSORS: attested})
 
 
 def choose_id(model: Claim[Model], author: str) -> bytes:

@@ -19,7 +19,7 @@ from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Derivation
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub, name_pin
 from glasslog_api.arguments import OnNote
-from glasslog_api.parts.model_cards import CARD_NAME
+from glasslog_api.parts.declared_parents import CARD_NAME
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.source_pins import SourcePins

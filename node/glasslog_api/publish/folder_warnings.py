@@ -1,4 +1,4 @@
-"""Warn about a model's folder that looks incomplete, or whose model card names another licence or an uncited base."""
+"""Warn about a model's folder that looks incomplete, or whose model card names another licence."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from typing import cast
 
 from glasslog.predicates.hub_licence_ids import FAMILIES
 from glasslog.predicates.licences import correct_case, correct_licence, is_allowed
-from glasslog.predicates.pin import HUB_PREFIX, is_on_hub
-from glasslog_api.parts.model_cards import list_stated_licences, read_card
+from glasslog.predicates.pin import is_on_hub
+from glasslog_api.parts.model_cards import list_stated_licences
 from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.unintended_files import UNFINISHED, find_unintended, list_names
 from glasslog_api.verify.result import Reason
 from glasslog_artifacts.files.locations import Location, as_location, find_snapshot_pin
-from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import OperatingError
@@ -45,25 +44,6 @@ def list_folder_warnings(location: Location, files: FileSelection, licence: str)
         fact = f"the model card states the licence {list_names(stated)}, but the release has {licence}"
         warnings.append(Reason("license-differs", fact, f"correct --license or {_CARD}", _CARD))
     return files.list_warnings() + warnings
-
-
-def list_uncited_base_warnings(location: Location, files: FileSelection) -> list[Reason]:
-    """Return the warning for a release that cites no base, if its model card names one."""
-    bases = list[str]()
-    with suppress(OperatingError):
-        if location.is_folder and _CARD in files.places:
-            bases += read_card(location.read_file(_CARD, _TEXT_BYTES_MAX), None).base_models
-    if not bases:
-        return []
-    # Any other text may be a private path, or an address with a password.
-    addresses = [HUB_PREFIX + each for each in dict.fromkeys(map(find_repository, bases)) if each and "/" in each]
-    named = f"the base {list_names(addresses)}" if addresses else "a base"
-    option = f"--base {quote_word(addresses[0])}" if addresses else "--base with its weights"
-    fact = (
-        f"the model card names {named}, but the release cites none without {option}, "
-        "so a withdrawal of the base does not reach it"
-    )
-    return [Reason("card-base-not-cited", fact, f"add {option}", _CARD)]
 
 
 def _list_missing(location: Location, names: Collection[str]) -> Iterator[str]:

@@ -12,6 +12,7 @@ from glasslog.predicates.model import EXPORT
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.model_origin import link_to_sources
 from glasslog_api.attest.origin_request import NoOriginError
+from glasslog_api.parts.declared_parents import read_adapter_base
 from glasslog_api.publish.base_commit import add_recorded_commit
 from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_api.publish.stage_discovery import StageFinder, cite_base, link_base, was_saved_to
@@ -19,7 +20,7 @@ from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.text_files import TextError, parse_table, quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.model_linking import Link, Start, link_files, link_model, link_start
 from glasslog_lab.derivation.recipe_planner import Planner
 from glasslog_lab.derivation.run_catalog import RunCatalog
@@ -397,14 +398,8 @@ class ProvenanceFinder:
 
 def _read_adapter_config(location: Location) -> tuple[str | None, str | None]:
     """Return the name and the revision of the base in a folder's PEFT configuration, as far as it has them."""
-    data = location.read_file(_ADAPTER_CONFIG, _CONFIG_BYTES_MAX)
-    try:
-        config = {} if data is None else parse_table(data, is_json=True)
-    except TextError:
-        return None, None
-    values = config.get("base_model_name_or_path"), config.get("revision")
-    name, revision = (value if isinstance(value, str) and value else None for value in values)
-    return name, revision
+    base = read_adapter_base(lambda name: location.read_file(name, _CONFIG_BYTES_MAX))
+    return (None, None) if base is None else (base.name, base.revision)
 
 
 def _read_loaded_base(location: Location) -> str | None:

@@ -197,7 +197,7 @@ class ModelCiter:
         by_root = Resource(digest={TENSORS: root})
         by_commit = by_root if commit is None else _cite_commit(root, location, commit)
         logged = self._find_logged(root)
-        released, claimed = _find_proof(location, root)
+        released, claimed = find_proof(location, root)
 
         # The name of a private repository stays private, also if the weights in it are public.
         public: Resource | None = None
@@ -272,7 +272,7 @@ def cite_generator(reference: Resource, word: str, places: LookupSources) -> Res
     Without an attestation, the terms and withdrawals of the model's author do not count (Q6), which the lab is told.
     """
     if digest_of(reference, STATEMENT) is None:
-        reference = _add_proved_attestation(reference, word, places)
+        reference = add_proved_attestation(reference, word, places)
     if digest_of(reference, STATEMENT) is None:
         with suppress(OperatingError, ProtocolError), open_citing_log(places) as own:  # attesting must work offline
             advice = ModelCiter(own, places.on_note, ignore_progress).describe_uncited(reference, "--generated-by")
@@ -281,14 +281,15 @@ def cite_generator(reference: Resource, word: str, places: LookupSources) -> Res
     return reference
 
 
-def _add_proved_attestation(reference: Resource, word: str, places: LookupSources) -> Resource:
+def add_proved_attestation(reference: Resource, word: str, places: LookupSources) -> Resource:
+    """Return a reference to the weights at ``word``, with the attestation that their proof file names, if any."""
     root = digest_of(reference, TENSORS)
     if root is None or not (os.path.lexists(word) or is_url(word)):
         return reference
     location = None
     with suppress(OperatingError):  # of a Hub repository, this downloads only the proof file
         location = resolve(word, choose=lambda _names, _cached: [])
-    released, claimed = _find_proof(location, root)
+    released, claimed = find_proof(location, root)
     if released is None or claimed is None:
         return reference
     try:
@@ -326,7 +327,7 @@ def _is_pinned(commit: HubPin, logged: list[Entry]) -> bool:
     return any(pin.commit == commit.commit and digest_source(pin.source) == source for _, pin in select(logged, Pin))
 
 
-def _find_proof(location: Location | None, root: bytes) -> tuple[Location | None, bytes | None]:
+def find_proof(location: Location | None, root: bytes) -> tuple[Location | None, bytes | None]:
     """Return the location whose proof file is for these weights, and the id that it gives them, if there is one."""
     if location is None:
         return None, None

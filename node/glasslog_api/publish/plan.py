@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -26,6 +26,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.logged_runs import describe_branches, find_logged_run
 from glasslog_api.parts.model_cards import drop_card
+from glasslog_api.publish.model_citation import identify_model
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_api.publish.provenance import Checkpoint, OtherModels, Provenance, RecordedRun
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
@@ -142,7 +143,7 @@ class ReleasePlan:
         if description not in (None, model.description):
             self._refuse_change("another description")
 
-    def note_uncited(self, base: Resource | None) -> None:
+    def note_uncited(self, base: Resource | None, advice: str) -> None:
         """Tell the user if others logged the base model, unless it is pinned to a revision or the user's own (Q6)."""
         root, lookup = digest_of(base, TENSORS), self.own.lookup
         if root is None or lookup is None or read_pin(base) is not None or digest_of(base, STATEMENT):
@@ -153,7 +154,7 @@ class ReleasePlan:
                 names = ", ".join(list(authors)[:5])
                 self.on_note(
                     f"The base model matches weights attested by {names}. None of their attestations is cited."
-                    " To cite its author's, add --base-publisher NAME."
+                    f" To cite its author's, {advice}."
                 )
 
     def add_stages(
@@ -244,7 +245,8 @@ class ReleasePlan:
         adds_author = may_add_base and _read_author(base) not in (None, _read_author(parent))
         is_uncited = adds_author or any(digest_of(parent, key) != digest_of(base, key) for key in named)
         bases = [*fields.get("base_model", ()), *self._uncited_bases, *([base] if is_uncited else [])]
-        fields["base_model"] = tuple({digest_of(each, TENSORS): each for each in bases}.values())
+        bases += provenance.other_parents
+        fields["base_model"] = _drop_repeated(filter(None, bases))
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
         statement, manifest = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
         statement = self._find_same_model(statement) or statement
@@ -366,6 +368,13 @@ class ReleasePlan:
         fact = f"{released.title} is already released with {what} (log index {released.release.index})"
         withdraw = format_command("withdraw", f"{self.name}@{self.version}", reason="error", **self.node_options)
         refuse("PUBLISH-05", fact, f"{_NEW_VERSION}, or first run `{withdraw}`")
+
+
+def _drop_repeated(bases: Iterable[Resource]) -> tuple[Resource, ...]:
+    """Return one reference for each cited attestation, and one for each other model."""
+    distinct = {(identify_model(each), digest_of(each, STATEMENT)): each for each in bases}
+    attested = {model for model, identifier in distinct if identifier is not None}
+    return tuple(each for (model, identifier), each in distinct.items() if identifier or model not in attested)
 
 
 def _is_same_weights(one: Resource | None, other: Resource | None) -> bool:

@@ -134,6 +134,7 @@ class Provenance:
         recipes: The recipes that these fields cite.
         base_is_output: The base model is the run's own output, which was then exported. The run started from
             ``run_base``.
+        other_parents: How attestations cite the model's parents other than that base.
     """
 
     stages: tuple[RecordedRun, ...] = ()
@@ -143,6 +144,7 @@ class Provenance:
     recipes: tuple[bytes, ...] = ()
     base_is_output: bool = False
     run_base: Resource | None = None
+    other_parents: tuple[Resource, ...] = ()
 
     @property
     def sources(self) -> list[RecordedRun]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field
@@ -142,7 +141,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     evaluations: OneOrMany | None = None,
     harness: str | None = None,
     run: StrPath | Iterable[StrPath] | bool | None = None,
-    base: StrPath | None = None,
+    base: OneOrMany | None = None,
     adapter: OneOrMany | None = None,
     data: OneOrMany | None = None,
     data_source: str | None = None,
@@ -181,7 +180,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         license, description: The model's licence, an SPDX expression; one paragraph about the model.
         evaluations, harness: Results, each as ``METRIC=VALUE@DATASET``; the program that measured them.
         run: Its journals or records folders; False to publish no run. Default: search for ``glasslog-records``.
-        base: Base weights, or the id or log index of their attestation, to cite it. Default: the run's or adapter's.
+        base: Base weights, or the id or log index of their attestation; several for a merge. Default: as recorded.
         adapter, data: The adapter or checkpoints that it was made from; its training datasets. Default: the run's.
         data_source, data_license: Such as ``synthetic``; SPDX or ``unknown``. Default: ``glasslog.toml``, then ``ask``.
         answerable, contact: Let people ask if their text is in the data; where to send questions. Same default, or no.
@@ -228,7 +227,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             data=list_values(data),
             named_models=list_named_models(project, list_values(teacher), list_values(evaluator)),
             main=main,
-            base=None if base is None else os.fspath(base),
+            bases=list(dict.fromkeys(list_values(base))),
             base_publisher=base_publisher,
             fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],

@@ -93,6 +93,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     from glasslog_api.attest.attestation_lookup import find_statements
     from glasslog_api.attest.base_check import choose_cited_commit, cite_base_commit
     from glasslog_api.attest.run_input_hashing import measure_base
+    from glasslog_api.publish.model_citation import add_proved_attestation
     from glasslog_artifacts.files.locations import is_url, resolve
     from glasslog_artifacts.weights.reading_versions import is_weights
     from glasslog_lab.derivation.tensor_reader import Weights
@@ -108,7 +109,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     pin = choose_cited_commit(location, root, places)
     is_pinned = pin is not None and pin.kind == "model"
     cited = cite_base_commit(location, pin, root, places) if pin and is_pinned else Resource(digest={TENSORS: root})
-    return cited, Weights(location, measured)
+    return add_proved_attestation(cited, word, places), Weights(location, measured)
 
 
 def resolve_references(field: str, words: Sequence[str], places: LookupSources | None = None) -> list[Resource]:

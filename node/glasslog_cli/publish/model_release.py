@@ -49,8 +49,11 @@ _RunOption = Annotated[
     ),
 ]
 _BaseOption = Annotated[
-    str | None,
-    location_option("The base model, or its attestation's id or log index. Default: what the run or adapter names."),
+    list[str] | None,
+    location_option(
+        "A base model, or its attestation's id or log index. Several are a merge. Default: what the run, the adapter "
+        "or mergekit_config.yml names."
+    ),
 ]
 _BasePublisherOption = Annotated[
     str | None,

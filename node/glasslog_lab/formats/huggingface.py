@@ -15,7 +15,6 @@ from glasslog.predicates.licences import is_expression
 from glasslog.predicates.model import Model
 from glasslog_artifacts.files.locations import Where
 from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, REPOSITORY_NAME
-from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import drop_empty, hex_digests
 from glasslog_lab.formats.file_digests import find_file
@@ -90,17 +89,6 @@ def _load_declarations(data: bytes) -> Json:
         if not (declarations := b"".join(_DECLARATION.findall(front))):
             raise
         return load_yaml(declarations, "README.md")
-
-
-def add_adapter_base(declared: DeclaredFacts, configuration: bytes | None) -> DeclaredFacts:
-    """Add the base model in a PEFT adapter's configuration, which a loader fetches whatever the card says."""
-    try:
-        name = json.loads(configuration or b"{}").get("base_model_name_or_path")
-    except AttributeError, RecursionError, ValueError:
-        return declared
-    if not isinstance(name, str) or not name or (declared.base_models and find_repository(name) is None):
-        return declared  # a path on the trainer's machine is the base that the card names
-    return declared._replace(base_models=tuple(dict.fromkeys((*declared.base_models, name))))
 
 
 def _list_names(value: Json) -> tuple[list[str], bool]:
