@@ -29,13 +29,22 @@ from glasslog.predicates.training import (
     BUILD_TYPE,
     LOSS_POINTS_MAX,
     BuildDefinition,
+    ComputeEstimate,
     Consumed,
     LossPoint,
     Seam,
     TrainingRun,
     TrainingSegment,
 )
-from glasslog_lab.recorder.environment import BATCH_FORMAT, BUDGET, DATASETS, KIT, LOSS_CURVE
+from glasslog_lab.recorder.environment import (
+    BATCH_FORMAT,
+    BUDGET,
+    DATASETS,
+    FLOP_ESTIMATE,
+    FLOP_LOWER_BOUND,
+    KIT,
+    LOSS_CURVE,
+)
 from glasslog_lab.recorder.journal import Journal
 from glasslog_lab.recorder.replay.segments import ReplayOutcome
 
@@ -46,6 +55,7 @@ _SEAMS: dict[EventKind, Literal["gap", "resume", "rollback"]] = {
     EventKind.ROLLBACK: "rollback",
 }
 _PROBABILITY_PLACES = 12
+_FLOP_MOST = 1e32  # a step's values are any floats
 _LOSS_LEAST, _LOSS_MOST = 1e-30, 1e40  # the magnitudes that fit a decimal field
 
 
@@ -124,6 +134,7 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
     )
     heads = next(filter(None, (event.rank_heads for event in reversed(events))), None)
     ending: Literal["aborted", "finished"] = "aborted" if events and events[-1].is_abort else "finished"
+    estimate = _estimate_compute(events)
     counts, has_coverage = segment.counts, BUDGET in start.environment
     predicate = TrainingSegment(
         run=Commitment(digest={HEAD: segment.run}),
@@ -139,7 +150,8 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
         records=len(events),
         skipped=counts.skips,
         tokens=str(counts.tokens) if counts.tokens else None,
-        flop=str(counts.flop) if counts.flop else None,
+        flop=str(counts.flop) if counts.flop and estimate is None else None,
+        compute_estimate=estimate,
         seams=tuple(_seam(event) for event in events if event.kind in _SEAMS),
         coverage=segment.coverage if has_coverage else None,
         consumed=_consumed(events) if BATCH_FORMAT in start.environment else None,
@@ -211,6 +223,24 @@ def format_probability(value: Fraction) -> str:
 def format_time(seconds: int) -> str:
     """Return seconds since 1970 as RFC 3339 in UTC."""
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _estimate_compute(events: Sequence[Event]) -> ComputeEstimate | None:
+    """Return the sum of the recorder's estimates and of the FLOP that the script stated; None without an estimate."""
+    estimated = 0
+    is_lower_bound = False
+    for event in events:
+        flop = event.values.get(FLOP_ESTIMATE, event.values.get(FLOP_LOWER_BOUND, 0))
+        has_estimate = 0 < flop < _FLOP_MOST
+        if has_estimate:
+            estimated += int(flop)
+        is_uncounted = event.kind is EventKind.STEP and not (has_estimate or event.flop)
+        has_lost_steps = event.kind is EventKind.GAP and event.count > 0
+        is_lower_bound |= is_uncounted or has_lost_steps or FLOP_LOWER_BOUND in event.values
+    if not estimated:
+        return None
+    total = estimated + sum(event.flop for event in events)
+    return ComputeEstimate(flop=str(total), method="autograd-graph", lower_bound=is_lower_bound)
 
 
 def _consumed(events: Sequence[Event]) -> Consumed | None:

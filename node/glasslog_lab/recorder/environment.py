@@ -64,6 +64,8 @@ LOSS_CURVE = "loss-curve"  # present if the run's segments publish its loss
 KEYS = frozenset(
     {WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, BATCH_LINKS, STEP_RULE, KIT, LOSS_CURVE}
 )
+FLOP_ESTIMATE = "flop/estimate"  # a step's value: the compute that the recorder estimated
+FLOP_LOWER_BOUND = "flop/lower-bound"  # the same, if some operations could not be counted
 EVERY_UPDATE = "every update"  # the first words of the claim of a run that committed to all updates
 
 

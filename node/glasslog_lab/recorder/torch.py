@@ -20,6 +20,7 @@ from typing import Any
 from glasslog.custody import Level
 from glasslog_lab.recorder._pytorch.batches import watch_training
 from glasslog_lab.recorder._pytorch.devices import is_capturing, rng_digest, watch_graph_replays
+from glasslog_lab.recorder._pytorch.flop_meter import FlopMeter
 from glasslog_lab.recorder._pytorch.forward_hooks import ForwardHooks
 from glasslog_lab.recorder._pytorch.model_tracker import Training
 from glasslog_lab.recorder._pytorch.module_inspection import (
@@ -42,7 +43,7 @@ from glasslog_lab.recorder._recording import Recorder, warn
 from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
 from glasslog_lab.recorder.artifact_locations import RunInputs
 from glasslog_lab.recorder.digests import Memory
-from glasslog_lab.recorder.environment import BUDGET, UNWATCHED
+from glasslog_lab.recorder.environment import BUDGET, FLOP_ESTIMATE, FLOP_LOWER_BOUND, UNWATCHED
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 
@@ -134,6 +135,7 @@ class Attached:
         self._names = set[str]()
         self._ended = list[ClosedRun]()
         self._elsewhere = 0
+        self._meter = FlopMeter()
         self._open = list[Training]()  # those whose step may get further optimizer calls
 
     def hook(self) -> None:
@@ -151,6 +153,8 @@ class Attached:
             self._undo.append(patch(torch.nn.Module, method, partial(self._wrap_method, method)))
         HOOKS.after_backward.append(self._after_backward)
         self._undo.append(partial(HOOKS.after_backward.remove, self._after_backward))
+        HOOKS.graph_readers.append(self._read_graph)
+        self._undo.append(partial(HOOKS.graph_readers.remove, self._read_graph))
         self._undo.append(self.forms.hook())
         warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # our hooks
 
@@ -279,6 +283,8 @@ class Attached:
     def _do_after(self, optimizer: Any, *, is_skipped: bool) -> None:
         _, trainings = self._owned.get(optimizer, (None, []))
         self._elsewhere += not (trainings or is_skipped)
+        if not trainings and not self._open:
+            self._meter.drop()  # the passes were for a model that is not recorded
         values, self.values = self.values, {}
         for training in trainings:
             with training.measure():
@@ -297,6 +303,10 @@ class Attached:
             if training.recorder is None:
                 self._begin(training)
         self._do_after(optimizer, is_skipped=True)
+
+    def _read_graph(self, *args: Any, **kwargs: Any) -> None:
+        if self.enabled:
+            self._meter.note_backward(*args, **kwargs)
 
     def _after_backward(self) -> None:
         """Record the steps whose optimizers were all called during the backward pass, or before its closure."""
@@ -340,11 +350,21 @@ class Attached:
     def _record_step(self, training: Training) -> None:
         self._open = [other for other in self._open if other is not training]
         with training.measure():
+            self._add_compute(training)
             if not training.record_step():
                 return
             self.forms.after_step(training)
         for notify in self._after_step:
             notify(training)
+
+    def _add_compute(self, training: Training) -> None:
+        """Give the open step the compute since the last one, unless the script states the step's FLOP itself."""
+        step = training.open_step
+        if step is None or not (step.is_applied or step.overflows):
+            return  # the next update takes the compute of a skipped one
+        compute = self._meter.take(training.replicas)
+        if compute.flop and not step.flop:
+            step.values[FLOP_LOWER_BOUND if compute.is_lower_bound else FLOP_ESTIMATE] = float(compute.flop)
 
     def _before_call(self, module: Any, _: Any) -> None:
         if not (self.enabled and module.training):
@@ -358,7 +378,11 @@ class Attached:
                 self._forward.enter(module, is_alone=[one.weights.step > 0 for one in self.trainings] == [True])
 
     def _after_call(self, module: Any, args: Any, kwargs: Any, output: Any) -> None:
-        if not (self.enabled and module.training):
+        if not self.enabled:
+            return
+        with suppress(Exception):  # a module of an unusual kind
+            self._meter.note_any_call(module, output)
+        if not module.training:
             return
         inputs = self._called.get(module)
         if inputs is None and type(module).__name__ == "OptimizedModule":  # the calls inside it are not seen
@@ -370,6 +394,8 @@ class Attached:
                 for training in self.trainings:
                     if training.inputs is inputs:
                         training.after_forward()
+            with suppress(Exception):  # the pass is then sampled by its output alone
+                self._meter.note_forward(module, args, kwargs)
             HOOKS.seconds += time.perf_counter() - began
 
     def _do_before_call(self, module: Any) -> None:

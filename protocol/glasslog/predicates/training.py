@@ -65,6 +65,15 @@ class Consumed:
 
 
 @record
+class ComputeEstimate:
+    """The compute of a segment, as the recorder estimated it. No check fails because of an estimate."""
+
+    flop: Natural = member("Floating-point operations of the forward and backward passes, on all ranks.")
+    method: Name = member("How they were estimated. autograd-graph: from the shapes in a sample of backward passes.")
+    lower_bound: Flag = member("Whether some operations or steps could not be counted.")
+
+
+@record
 class LossPoint:
     """The mean training loss over consecutive steps of a segment."""
 
@@ -109,6 +118,7 @@ class TrainingSegment(Predicate):
     skipped: Count = member("Number of steps that made no update.")
     tokens: Natural | None = member("Number of tokens, or else samples, trained on in this segment.", default=None)
     flop: Natural | None = member("Floating-point operations in this segment, counted or estimated.", default=None)
+    compute_estimate: ComputeEstimate | None = member("The recorder's estimate, in place of `flop`.", default=None)
     seams: tuple[Seam, ...] = member("Resumes, rollbacks and gaps in this segment.", default=())
     coverage: Coverage | None = member("How often the weights were hashed in this segment.", default=None)
     consumed: Consumed | None = member("The batches that the steps consumed.", default=None)

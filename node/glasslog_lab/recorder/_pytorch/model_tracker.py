@@ -7,7 +7,7 @@ import weakref
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,7 @@ from glasslog_lab.recorder._pytorch.batches import Inputs
 from glasslog_lab.recorder._pytorch.devices import on_host, read_later, rng_digest
 from glasslog_lab.recorder._pytorch.loaded_checkpoints import hash_loaded
 from glasslog_lab.recorder._pytorch.module_inspection import (
+    DATA_PARALLEL,
     NOT_GATHERED,
     describe_tied,
     find_ids,
@@ -119,6 +120,19 @@ class Training:
     def is_gathered_or_local(self) -> bool:
         """Whether the weights are sharded, and all ranks hash them together or each commits only to its shards."""
         return self.weights.is_gathered and (self._gather or self._local)
+
+    @cached_property
+    def replicas(self) -> int | None:
+        """The number of ranks whose passes make up one step of this run; None if this rank cannot speak for them."""
+        start = self.get_recorder().start
+        model = self.model
+        if start.world_size == 1:
+            return 1
+        if model is None or start.rank:  # only rank 0 counts the others, so that no rank is counted twice
+            return None
+        sharding = self.sharding
+        is_data_parallel = sharding in DATA_PARALLEL if sharding else is_copied(model)
+        return start.world_size if is_data_parallel else None
 
     @property
     def needs_look(self) -> bool:

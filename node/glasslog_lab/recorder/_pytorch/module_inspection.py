@@ -29,6 +29,8 @@ MODEL_PARALLEL = "split by DeepSpeed's pipeline, tensor or expert parallelism"
 NOT_GATHERED = "sharded over several processes, and not gathered"
 PIPELINE = "split into pipeline stages"
 INTERLEAVED = "split into several pipeline stages for each rank"
+FSDP_1 = "sharded by FullyShardedDataParallel"
+DATA_PARALLEL = FSDP_1, ZERO_3, NOT_GATHERED  # each rank runs the whole model, unless its graph shows otherwise
 SAVED_ONLY = ZERO_3, NOT_GATHERED, PIPELINE  # if these cannot be hashed in memory, their saved checkpoints can
 _STAGES = "torch.distributed.pipelining.stage"
 _pipelines = weakref.WeakKeyDictionary[Any, str]()  # by model: how it is split into stages, or ""
@@ -227,7 +229,7 @@ def find_sharding(model: Any) -> str:
     if pipeline := _find_pipeline(model):
         return pipeline
     if any(type(parameter).__name__ == "FullyShardedDataParallel" for parameter in model.modules()):
-        return "sharded by FullyShardedDataParallel"
+        return FSDP_1
     for module in model.parameters():
         if hasattr(module, "ds_tensor"):
             return ZERO_3

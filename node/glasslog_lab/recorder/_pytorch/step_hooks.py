@@ -65,14 +65,18 @@ class Hooks:
         self._local, self._undo, self._users = threading.local(), ExitStack(), 0
         self._scalers, self.warned = set[type](), set[str]()
         self.before_backward = list[Callable[[], None]]()
+        self.graph_readers = list[Callable[..., None]]()  # get the arguments of each backward pass, nested ones too
         self.after_backward = list[Callable[[], None]]()
         self._passes = 0  # of all threads
 
     @property
     def is_in_backward(self) -> bool:
         """Whether the caller runs inside a backward pass, which has its own threads for devices."""
+        return self._is_in_engine() or self.losses.running
+
+    def _is_in_engine(self) -> bool:
         task: int = import_module("torch")._C._current_graph_task_id()  # noqa: SLF001  it has no public name
-        return task != -1 or self.losses.running
+        return task != -1
 
     @property
     def last_pass(self) -> int:
@@ -168,7 +172,11 @@ class Hooks:
             if is_compiling():
                 count_pass()
                 return original(*args, **kwargs)
-            if (losses := self.losses).running:  # a function mode calls it a second time
+            losses = self.losses
+            if not losses.running or self._is_in_engine():
+                for read in self.graph_readers:
+                    self._note(read, *args, **kwargs)
+            if losses.running:  # a function mode calls it a second time
                 return original(*args, **kwargs)
             self._count_pass()
             for notify in self.before_backward:

@@ -16,7 +16,7 @@ from glasslog.claims.index.weights_attribution import find_cited
 from glasslog.claims.lineage.lineage import Lineage
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.usage_terms import Trait, read_traits
-from glasslog.claims.rules.releases import count_flop
+from glasslog.claims.rules.releases import count_flop, count_flop_error
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import TENSORS
@@ -146,10 +146,14 @@ def _compute(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = [claim for claim in _summaries(claims, lineage) if claim.predicate.compute is not None]
     if found:
         return _answer(found)
-    segments = [stage.segments for stage in lineage.list_run_stages(claims)]
-    counted = [claim for of_run in segments for claim in of_run if claim.predicate.flop is not None]
-    is_whole = bool(segments) and all(segments) and len(counted) == sum(map(len, segments))
-    missing = "" if is_whole else "neither a content summary nor every training segment states the compute"
+    stages = lineage.list_run_stages(claims)
+    segments = [claim for stage in stages for claim in stage.segments]
+    counted = [claim for claim in segments if claim.predicate.flop is not None or claim.predicate.compute_estimate]
+    missing = ""
+    if not counted or any(not stage.segments or stage.totals.without_flop for stage in stages):
+        missing = "neither a content summary nor every training segment states the compute"
+    elif any(stage.totals.lower_bounds for stage in stages):
+        missing = "the recorded compute is only a lower bound, and no content summary states the compute"
     return _up_to_pins(lineage, _answer(counted, missing))
 
 
@@ -193,8 +197,11 @@ def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
         int(claim.predicate.compute) for claim in _summaries(claims, lineage) if claim.predicate.compute is not None
     ]
     recorded, gaps = count_flop(claims, lineage)
-    if max([recorded, *declared]) > SYSTEMIC_RISK:
+    error = count_flop_error(claims, lineage)
+    if max([recorded - error, *declared]) > SYSTEMIC_RISK:
         return True
+    if recorded + error > SYSTEMIC_RISK and (not declared or recorded > SYSTEMIC_RISK):
+        return None  # an estimate this close to the threshold decides nothing
     is_complete = not gaps and all(node.cited for node in lineage.nodes.values() if node.kind is PartKind.RUN)
     return False if declared or is_complete else None
 

@@ -39,13 +39,18 @@ class Break(NamedTuple):
 
 
 class Totals(NamedTuple):
-    """The FLOP of some segments, and how many of them have each property. ``missing`` ones are not in the log."""
+    """The FLOP of some segments, and how many of them have each property. ``missing`` ones are not in the log.
+
+    ``flop`` is what authors stated, and ``estimated_flop`` what the recorder estimated for the other segments.
+    """
 
     segments: int = 0
     missing: int = 0
     with_steps: int = 0
     flop: int = 0
+    estimated_flop: int = 0
     without_flop: int = 0
+    lower_bounds: int = 0
     with_batches: int = 0
     lacking_batches: int = 0
     shuffled: int = 0
@@ -54,12 +59,15 @@ class Totals(NamedTuple):
     def of(cls, segment: TrainingSegment, missing: int) -> Totals:
         """Return the values of one segment, which follows ``missing`` ones."""
         batches = 0 if segment.consumed is None else segment.consumed.batches
+        estimate = segment.compute_estimate if segment.flop is None else None
         return cls(
             segments=1,
             missing=missing,
             with_steps=segment.has_steps,
             flop=int(segment.flop or 0),
-            without_flop=segment.flop is None,
+            estimated_flop=0 if estimate is None else int(estimate.flop),
+            without_flop=segment.flop is None and estimate is None and not _is_idle(segment),
+            lower_bounds=estimate is not None and estimate.lower_bound,
             with_batches=segment.consumed is not None,
             lacking_batches=segment.coverage is not None and segment.coverage.steps > batches,
             shuffled=bool(segment.consumed and segment.consumed.shuffled),
@@ -68,6 +76,12 @@ class Totals(NamedTuple):
     def add(self, other: Totals, sign: int = 1) -> Totals:
         """Return the sum of both, or with a ``sign`` of -1 their difference."""
         return Totals._make(map(operator.add if sign > 0 else operator.sub, self, other, strict=True))
+
+
+def _is_idle(segment: TrainingSegment) -> bool:
+    """Return whether a segment used no compute, like one that only closes its run after a checkpoint."""
+    has_lost_steps = any(seam.kind == "gap" and seam.lost for seam in segment.seams)
+    return not (segment.has_steps or segment.skipped or has_lost_steps)
 
 
 class LateGap(NamedTuple):

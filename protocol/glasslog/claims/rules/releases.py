@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from fractions import Fraction
 from functools import partial
 
 from glasslog.claims.index.attestation_index import Claims
@@ -43,6 +44,7 @@ Sources: Commission guidelines C(2025) 5045, paragraph 17, and Regulation (EU) 2
 """
 
 _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/20
+_ESTIMATE_MARGIN = Fraction(3, 10)  # the error that the Commission's guidelines allow an estimate of compute
 
 
 @rule(
@@ -95,13 +97,22 @@ def _check_run(
 
 
 def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
-    """Return the total FLOP in the cited runs' leading segments, and the reasons why that total may be incomplete."""
+    """Return the total FLOP in the cited runs' leading segments, and the reasons why that total may be incomplete.
+
+    The total includes the recorder's estimates. With any reason, it is only a lower bound.
+    """
     total, gaps = 0, [fact for fact, _ in lineage.missing]
     gaps += [f"the compute of the Hub base {pin.base} is not in the log" for pin in lineage.pins]
     for stage in _list_cited_stages(claims, lineage):
-        total += stage.totals.flop
+        total += stage.totals.flop + stage.totals.estimated_flop
         gaps += filter(None, [_find_flop_gap(stage)])
     return total, gaps
+
+
+def count_flop_error(claims: Claims, lineage: Lineage) -> int:
+    """Return by how much the recorder's estimates may make the total of ``count_flop`` too high or too low."""
+    estimated = sum(stage.totals.estimated_flop for stage in _list_cited_stages(claims, lineage))
+    return int(estimated * _ESTIMATE_MARGIN)
 
 
 def _find_flop_gap(stage: Stage) -> str | None:
@@ -109,6 +120,8 @@ def _find_flop_gap(stage: Stage) -> str | None:
     totals, name = stage.totals, stage.run.predicate.name
     if not totals.segments or totals.missing or totals.without_flop:
         return f"run {name} does not state the FLOP of every segment"
+    if totals.lower_bounds:
+        return f"the compute of run {name} is a lower bound, because some operations could not be counted"
     return None if stage.has_ended else f"run {name} is not closed"
 
 
@@ -137,23 +150,44 @@ def compute_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[Rul
         yield _check_compute(case.claims, summary, follow_contents(case.claims.by(summary.author), root))
 
 
+def _find_crossed(declared: int, total: int) -> str | None:
+    """Describe the highest legal threshold that the total exceeds and the declared compute does not."""
+    crossed = [word for least, word in THRESHOLDS.items() if declared <= least < total]
+    return crossed[-1] if crossed else None
+
+
 def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> RuleInstance:
     stated, (total, gaps) = summary.predicate.compute, count_flop(claims, lineage)
     at = (summary.index, *sorted(run.index for head, run in lineage.runs.items() if lineage.nodes[head].cited))
     declared = 0 if stated is None else int(stated)
-    crossed = [word for least, word in THRESHOLDS.items() if declared <= least < total]
-    if crossed:
-        fact = f"the lineage has {total} FLOP, over {crossed[-1]}; {stated or 'nothing'} is declared"
+    stages = _list_cited_stages(claims, lineage)
+    # The recorder's estimate is not the author's word, so only the rest of the total can contradict the author.
+    attested = sum(stage.totals.flop for stage in stages)
+    if crossed := _find_crossed(declared, attested):
+        fact = f"the lineage has {attested} FLOP, over {crossed}; {stated or 'nothing'} is declared"
         return undetermined(fact, *at) if stated is None else failed(fact, *at)
+    if stated is not None and attested * _TOLERANCE > declared * (_TOLERANCE + 1):
+        return failed(f"the lineage has {attested} FLOP, but only {declared} are declared", *at)
+    if crossed := _find_crossed(declared, total):
+        fact = f"the lineage has an estimated {total} FLOP, over {crossed}; {stated or 'nothing'} is declared"
+        return undetermined(fact, *at)
     if stated is None:
         return undetermined(f"no compute is declared, and {gaps[0]}", *at) if gaps else passed(*at)
-    if total * _TOLERANCE > declared * (_TOLERANCE + 1):
-        return failed(f"the lineage has {total} FLOP, but only {declared} are declared", *at)
     if gaps:
         return undetermined(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
+    return _check_excess(lineage, stages, declared, total, at)
+
+
+def _check_excess(
+    lineage: Lineage, stages: list[Stage], declared: int, total: int, at: tuple[int, ...]
+) -> RuleInstance:
+    """Check that complete runs account for the declared compute, and that it is near the recorder's estimate."""
     # The declared compute may include the runs' later segments and other branches.
-    stages = _list_cited_stages(claims, lineage)
     spent = sum(stage.tree.totals.flop for stage in stages)
+    if estimated := sum(stage.tree.totals.estimated_flop for stage in stages):
+        if total * (1 - _ESTIMATE_MARGIN) <= declared <= (spent + estimated) * (1 + _ESTIMATE_MARGIN):
+            return passed(*at)
+        return undetermined(f"the lineage has an estimated {total} FLOP, and {declared} are declared", *at)
     if declared * _TOLERANCE > spent * (_TOLERANCE + 1):
         if any(not node.cited and node.kind is not PartKind.DATASET for node in lineage.nodes.values()):
             return passed(
