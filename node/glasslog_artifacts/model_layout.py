@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import re
+from contextlib import suppress
+from pathlib import Path
 
 PROOF_NAME = "glasslog.proof"
+PIPELINE_INDEX = "model_index.json"  # diffusers lists a pipeline's components there
 SIGNATURE_NAME = "model.sig"  # where OpenSSF model signing writes its signature
 STANDARD_WEIGHTS = ("model.safetensors", "model.safetensors.index.json")  # what from_pretrained loads, in its order
 # Exactly what huggingface_hub writes beside a download. Not the whole folder: where it doubles as a home directory,
@@ -31,6 +35,13 @@ def is_metadata(name: str) -> bool:
     An ignored file is unauthenticated, so nothing that a model loader reads or imports may be added here.
     """
     return name in _VERSION_CONTROL_FILES or name.startswith(_VERSION_CONTROL_FOLDERS) or is_download_metadata(name)
+
+
+def is_component(folder: Path) -> bool:
+    """Return whether a local folder is a component of a diffusers pipeline, such as its text encoder."""
+    with suppress(OSError, TypeError, ValueError, RecursionError):
+        return folder.name in json.loads((folder.parent / PIPELINE_INDEX).read_bytes())
+    return False
 
 
 def is_configuration(name: str) -> bool:

@@ -17,7 +17,7 @@ from glasslog_api.publish.base_commit import add_recorded_commit
 from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_api.publish.stage_discovery import StageFinder, cite_base, link_base, was_saved_to
 from glasslog_artifacts.files.locations import Location, resolve
-from glasslog_artifacts.model_layout import RECORDS_FOLDER
+from glasslog_artifacts.model_layout import PIPELINE_INDEX, RECORDS_FOLDER, is_component
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
@@ -283,8 +283,11 @@ class ProvenanceFinder:
         """Return the base that a run or the model's adapter names. A run that continues another can do without it."""
         try:
             named = self._read_adapter_base() if inputs.base is None else inputs.base.location
-            base = None if named is None else self._open_base(named)
             recorded = None if inputs.base is None else inputs.base.root
+            is_pipeline = any(file.name == PIPELINE_INDEX for file in self.measured.files)
+            if is_pipeline and named is not None and recorded is None and is_component(Path(named)):
+                named = str(Path(named).parent)  # the untrained components come from there too
+            base = None if named is None else self._open_base(named)
             if base is not None and recorded not in (None, base.measured.content_root):
                 fact = f"the base model {base.location} changed after the run in {run.path} was recorded"
                 refuse("PUBLISH-07", fact, "name the base as it was during training with --base")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -106,7 +106,7 @@ def link_found(model: Weights, found: StateMatch, files: Sequence[Weights]) -> L
     if found.verdict is None:
         fields = {"recorded": (found.state.recorded,), "operations": (), "derivation": None}
         return Link(fields, None, (f"{model.label} is {found.state.describe()}",), (found.state,))
-    return _link(model, found.verdict, found.state.describe(), (found.state,), files)
+    return _link(model, found.verdict, found.state.describe(), (found.state,), files, frozen=found.draft.frozen)
 
 
 def link_files(model: Weights, base: Weights, adapter: Weights | None, planner: Planner) -> Link:
@@ -153,18 +153,27 @@ def link_average(model: Weights, files: Sequence[Weights], runs: Sequence[Run], 
     return _link(model, decide(plan_average(model, terms), model, files), " and ".join(sources), tuple(states), files)
 
 
-def _link(model: Weights, verdict: Verdict, source: str, states: tuple[State, ...], files: Sequence[Weights]) -> Link:
+def _link(
+    model: Weights,
+    verdict: Verdict,
+    source: str,
+    states: tuple[State, ...],
+    files: Sequence[Weights],
+    *,
+    frozen: Collection[str] = (),
+) -> Link:
     leaves = [leaf for node in verdict.recipe.derived.values() for leaf in node.refs()]
     operations = list_operations(
         verdict.recipe,
         read_ties(states[0].run.ties or "") if states and files else (),
         recorder_casts={types for state in states for types in state.list_casts(leaves)},
         export=model.measured.format if model.is_export and states else None,
+        frozen=frozen,
     )
     if any(state.is_average for state in states):  # the recorder checked each of its updates
         operations = (Operation(name="moving-average", repeated="rounding"), *operations)
     fields = {"recorded": tuple(state.recorded for state in states), "operations": operations}
-    line = describe(model.label, source, verdict, operations)
+    line = describe(model.label, source, verdict, operations, frozen=frozen)
     return Link(
         fields | {"derivation": verdict.derivation}, verdict.encoded, (line,), states, verdict.list_needed(files)
     )

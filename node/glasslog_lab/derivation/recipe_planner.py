@@ -19,7 +19,10 @@ from glasslog_lab.derivation.tensor_reader import Weights
 
 @dataclass
 class Draft:
-    """An unfinished recipe: exact expressions, adapter merges, and same-name sources for the remaining tensors."""
+    """An unfinished recipe: exact expressions, adapter merges, and same-name sources for the remaining tensors.
+
+    ``frozen`` names the tensors in ``derived`` that come from the run's base model, and not from its recorded state.
+    """
 
     target: TensorSet
     sets: Sequence[TensorSet]
@@ -28,6 +31,7 @@ class Draft:
     derived: dict[str, Node] = field(default_factory=dict[str, Node])
     restored: Mapping[Node, Node] = field(default_factory=dict[Node, Node])
     merges: Merges = field(default_factory=lambda: Merges(()))
+    frozen: frozenset[str] = frozenset()
 
     @property
     def missing(self) -> list[Tensor]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Any
 
 from glasslog.predicates.model import CONSTANTS, EXPORT, Operation
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.export_matching import count_constants
-from glasslog_lab.derivation.recipe import Node, Recipe, key_of
+from glasslog_lab.derivation.recipe import Node, Recipe, TensorSet, key_of
 from glasslog_lab.derivation.recipe_verifier import Verdict
 from glasslog_lab.derivation.tensor_names import (
     find_common_prefix,
@@ -43,13 +44,16 @@ def list_operations(
     is_start: bool = False,
     recorder_casts: Collection[tuple[str, str]] = (),
     export: str | None = None,
+    frozen: Collection[str] = (),
 ) -> tuple[Operation, ...]:
     """Return a recipe's operations, using only names that every release of glasslog knows.
 
     ``ties`` are the groups of names that shared memory in the recorded state. ``recorder_casts`` are the types before
     and after the casts that the recorder computed. ``export`` is the model's format, if it is an export.
+    ``frozen`` names the tensors that come from the run's base model.
     """
     nodes = [inner for node in recipe.derived.values() for inner in node.walk()]
+    recipe = _leave_out(recipe, frozen)  # only the recorded component's tensors are renamed or tied
     found = list[Operation]()
     is_merge = any(node.op in ("lora", "dora") for node in nodes)
     if is_merge or any(has_adapter(tensors.tensors) for tensors in (recipe.target, *recipe.sources)):
@@ -68,6 +72,15 @@ def list_operations(
         facts = {"types": ", ".join(casts), "rounding": "nearest, ties to even"}
         found.append(Operation(name="cast", parameters=facts, repeated="exact"))
     return tuple(found)
+
+
+def _leave_out(recipe: Recipe, names: Collection[str]) -> Recipe:
+    """Return the part of a recipe that is not about the named tensors."""
+    if not names:
+        return recipe
+    target = TensorSet(tuple(tensor for tensor in recipe.target.tensors if tensor.name not in names))
+    derived = {name: node for name, node in recipe.derived.items() if name not in names}
+    return replace(recipe, target=target, derived=derived)
 
 
 def _list_casts(recipe: Recipe, nodes: Sequence[Node], recorder_casts: Collection[tuple[str, str]]) -> list[str]:
@@ -127,8 +140,19 @@ def _is_renamed(name: str, node: Node) -> bool:
     return not plain(name).endswith(plain(node.refs()[0].tensor.name))
 
 
-def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Operation], total: int = 0) -> str:
-    """Describe in one sentence how the model ``label``, of ``total`` parameters if given, derives from ``source``."""
+def describe(
+    label: str,
+    source: str,
+    verdict: Verdict,
+    operations: Sequence[Operation],
+    total: int = 0,
+    *,
+    frozen: Collection[str] = (),
+) -> str:
+    """Describe in one sentence how the model ``label``, of ``total`` parameters if given, derives from ``source``.
+
+    ``frozen`` names the tensors that come from the run's base model.
+    """
     derivation, tensors = verdict.derivation, verdict.recipe.target.tensors
     names = {operation.name for operation in operations}
     is_whole = derivation.dropped_parameters < sum(tensor.parameters for tensor in tensors)
@@ -137,14 +161,16 @@ def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Ope
     steps = [step for operation in relevant if (step := _describe_operation(operation))]
     relation = "is the adapter in" if adapts else "is derived from"
     parts = [f"{label} {relation} {source}", *([", ".join(steps)] if steps else []), _CHECKS[derivation.checked]]
-    if "part" in names:
-        parts.append(f"{len(verdict.recipe.derived)} of its {len(tensors)} tensors are from that run")
+    if "part" in names or frozen:
+        parts.append(f"{len(verdict.recipe.derived) - len(frozen)} of its {len(tensors)} tensors are from that run")
+    if frozen:
+        parts.append(f"{len(frozen)} are from the run's base model")
     is_export = any(EXPORT in (operation.parameters or {}) for operation in operations)
     if new := derivation.new_parameters - (count_constants(verdict.recipe) if is_export else 0):
         total = total or sum(tensor.parameters for tensor in tensors)
         parts.append(f"{new:,} of its {total:,} parameters are new")
         parts += ["they cannot be checked, so the link counts as self-reported"] if is_export else []
-    if verdict.dropped and not adapts:
+    if verdict.dropped and not (adapts or frozen):  # the base's own copy of a trained component is always unused
         example = quote(next(iter(verdict.dropped)).name)
         parts.append(f"{derivation.dropped_parameters:,} source parameters are not used, such as {example}")
     return "; ".join(parts)

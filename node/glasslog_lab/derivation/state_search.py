@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -11,7 +11,9 @@ from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.export_matching import compare_export
+from glasslog_lab.derivation.frozen_components import find_frozen
 from glasslog_lab.derivation.gguf_places import find_misplaced
+from glasslog_lab.derivation.initial_weights_derivation import link_start
 from glasslog_lab.derivation.lora_merges import RELEASE_ADAPTER
 from glasslog_lab.derivation.recipe_evaluation import MismatchError
 from glasslog_lab.derivation.recipe_planner import Draft, Planner, decide
@@ -74,6 +76,7 @@ class Search:
     def __init__(self, model: Weights, runs: Sequence[Run], planner: Planner) -> None:
         self._model, self._runs, self._planner = model, runs, planner
         self._failure: _Failure | None = None
+        self._starts = dict[tuple[Run, Weights], bool]()
 
     @property
     def cause(self) -> OperatingError | None:
@@ -90,13 +93,15 @@ class Search:
                 continue
             hints = [model, *(files if run.first else sources)]  # with a first list, the base adds nothing to a guess
             for state in run.list_states(hints, self._planner.match_files([model, *sources])):
-                if link := self._try(state, sources, prefer_files=bool(files)):
+                if link := self._try(state, sources, base, prefer_files=bool(files)):
                     found.append(link)
                     if all(link.rank):
                         return link
         return max(found, key=lambda link: link.rank, default=None)
 
-    def _try(self, state: State, files: Sequence[Weights], *, prefer_files: bool) -> StateMatch | None:
+    def _try(
+        self, state: State, files: Sequence[Weights], base: Weights | None, *, prefer_files: bool
+    ) -> StateMatch | None:
         model = self._model
         try:
             draft = self._planner.from_state(model, state.tensors, state.twins, files, prefer_files=prefer_files)
@@ -109,6 +114,8 @@ class Search:
             if model.is_export:
                 verdict = self._decide_export(state, draft, files)
             else:
+                if base is not None and draft.missing:
+                    self._add_frozen(state, draft, base)
                 self._check_complete(state, draft)
                 verdict = self._decide(state, draft, files)
         except OperatingError as error:
@@ -119,13 +126,32 @@ class Search:
             return None
         return StateMatch(state, draft, verdict)
 
+    def _add_frozen(self, state: State, draft: Draft, base: Weights) -> None:
+        """Derive the model's untrained components from the base, if the run started from that base."""
+        frozen = find_frozen(draft, state.tensors, base, self._planner)
+        has_recorded = bool(draft.derived.keys() - frozen.keys() or draft.merges.weights)
+        # Only the run's parent is in the model's lineage, so no other weights may explain a tensor.
+        if frozen and has_recorded and self._has_started_from(state.run, base):
+            draft.derived |= frozen
+            draft.frozen = frozenset(frozen)
+
+    def _has_started_from(self, run: Run, base: Weights) -> bool:
+        if (run, base) not in self._starts:
+            try:
+                link_start(run, base)
+            except OperatingError:
+                self._starts[run, base] = False
+            else:
+                self._starts[run, base] = True
+        return self._starts[run, base]
+
     def _note(self, failure: _Failure) -> None:
         if self._failure is None or failure.rank > self._failure.rank:
             self._failure = failure
 
     def _decide(self, state: State, draft: Draft, files: Sequence[Weights]) -> Verdict:
         verdict = decide(draft.list_recipes(), self._model, files)
-        self._check_dropped(state, verdict)
+        self._check_dropped(state, verdict, draft.frozen)
         return verdict
 
     def _decide_export(self, state: State, draft: Draft, files: Sequence[Weights]) -> Verdict:
@@ -216,9 +242,10 @@ class Search:
         fact = f"{quote(changed[0].name)}{count if changed[1:] else ' differs'} from {where}"
         return OperatingError("MODEL-06", f"{label} is found in no recorded step: {fact}", _OTHER_RUN)
 
-    def _check_dropped(self, state: State, verdict: Verdict) -> None:
+    def _check_dropped(self, state: State, verdict: Verdict, frozen: Collection[str]) -> None:
         """Reject a model that lacks trained tensors, except those of another adapter or outside the saved module."""
-        used = {leaf.tensor.name for node in verdict.recipe.derived.values() for leaf in node.refs()}
+        recorded = [node for name, node in verdict.recipe.derived.items() if name not in frozen]
+        used = {leaf.tensor.name for node in recorded for leaf in node.refs()}
         where, module = f"step {state.step} of {state.run.label}", find_common_prefix(used)
         lost = [tensor.name for tensor in verdict.dropped if tensor.name in state.trained]
         lost = [name for name in lost if not name.endswith(STATISTICS)]  # PEFT does not save them with an adapter
@@ -247,7 +274,7 @@ def _list_adapted(state: State, missing: Sequence[Tensor], draft: Draft) -> set[
 
 def _is_part(state: State, draft: Draft) -> bool:
     """Return whether the recorded state covers one module of the model, and all unexplained tensors are outside it."""
-    names = {name: node.refs()[0].tensor.name for name, node in draft.derived.items()}
+    names = {name: node.refs()[0].tensor.name for name, node in draft.derived.items() if name not in draft.frozen}
     prefixes = {name.removesuffix(origin) for name, origin in names.items() if name.endswith(f".{origin}")}
     if len(prefixes) != 1 or has_lora(state.tensors.tensors):
         return False

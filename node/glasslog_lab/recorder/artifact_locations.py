@@ -17,6 +17,7 @@ from typing import Any
 
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.training import ModelRole
+from glasslog_artifacts.model_layout import PIPELINE_INDEX
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small, write_durably
 from glasslog_lab.dataset_input import DatasetInput
@@ -24,7 +25,6 @@ from glasslog_lab.recorder.journal import read_start
 
 FORMAT = "glasslog/run-inputs/v1"
 OUTPUTS_MAX = 1_000  # the most recent ones are kept
-PIPELINE_INDEX = "model_index.json"  # diffusers lists a pipeline's components there
 _FILE_BYTES_MAX = 16 << 20
 _NAMED_ROLES = ModelRole.TEACHER, ModelRole.EVALUATOR
 _COMMIT = re.compile("[0-9a-f]{40}")

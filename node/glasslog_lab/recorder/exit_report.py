@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Literal
 
 from glasslog_artifacts.files.file_roles import find_checkpoint
+from glasslog_artifacts.model_layout import is_component
 from glasslog_host.shell_commands import format_command
 
 NOTES = "GLASSLOG_RECORD_NOTES"
@@ -162,6 +163,8 @@ def _choose_model(found: Mapping[str, str], started_in: Path) -> Path | None:
         return None
     output = Path(found["output"])
     folder = output if output.is_dir() else output.parent
+    if is_component(folder):  # the script saved a whole pipeline
+        output = folder = folder.parent
     is_shared = any(place.is_relative_to(folder) for place in (started_in, Path(found["recorded"])))
     if output.is_dir():  # the project's own folder has its code, its data and the private records too
         files = (output / name for name in (*_MODEL_FILES, "model.safetensors.index.json") if is_shared)

@@ -6,7 +6,6 @@ can be compared with the trained model's.
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import threading
@@ -21,8 +20,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple, cast
 
-from glasslog_artifacts.model_layout import PROOF_NAME
-from glasslog_lab.recorder.artifact_locations import PIPELINE_INDEX, locate_pretrained, read_last_write
+from glasslog_artifacts.model_layout import PROOF_NAME, is_component
+from glasslog_lab.recorder.artifact_locations import locate_pretrained, read_last_write
 from glasslog_lab.recorder.exit_report import note
 
 LOADERS = {  # by module: the function that loads weights, and the name of its first argument
@@ -233,10 +232,7 @@ class LoadedWeights:
 
 def _is_released_component(path: Path) -> bool:
     """Return whether a folder is a component of a diffusers pipeline that has a proof, such as its text encoder."""
-    with suppress(OSError, TypeError, ValueError):
-        if (path.parent / PROOF_NAME).is_file():
-            return path.name in json.loads((path.parent / PIPELINE_INDEX).read_bytes())
-    return False
+    return is_component(path) and (path.parent / PROOF_NAME).is_file()
 
 
 def _find_model_path(file: Path) -> Path:
