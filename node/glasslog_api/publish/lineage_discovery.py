@@ -34,6 +34,12 @@ from glasslog_lab.recorder.environment import SAME_RUN
 from glasslog_lab.recorder.journal import list_journals, read_start, sharing_journals
 
 _ADAPTER_CONFIG = "adapter_config.json"
+_SIBLING_PATTERNS = (
+    f"*/{_ADAPTER_CONFIG}",
+    "*/pytorch_lora_weights.safetensors",
+    "*/trainer_state.json",
+    "*/checkpoint-*/trainer_state.json",
+)
 _CONFIG_BYTES_MAX = 1 << 20
 _NEXT_IF_UNREAD = "if they are in an archive, unpack it and publish its files"
 _PARENTS_SEARCHED = 3
@@ -392,7 +398,7 @@ class ProvenanceFinder:
         path = None if self.location.path is None else self.location.path.resolve()
         folders = [Path(output) for output in reversed(inputs.outputs)]
         if path is not None and not self.location.is_read_only:
-            for pattern in (f"*/{_ADAPTER_CONFIG}", "*/trainer_state.json", "*/checkpoint-*/trainer_state.json"):
+            for pattern in _SIBLING_PATTERNS:
                 folders += sorted(found.parent for found in path.parent.glob(pattern))
         yield from (
             folder for folder in folders if folder.exists() and path not in (folder.resolve(), _find_holder(folder))

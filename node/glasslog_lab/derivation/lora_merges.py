@@ -1,4 +1,4 @@
-"""Find the weights that a LoRA adapter applies to, and enumerate the ways in which PEFT may have merged it."""
+"""Find the weights that a LoRA adapter applies to, and the ways in which PEFT or diffusers may have merged it."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from typing import cast as as_type
 
 from glasslog.weights.tensors import Tensor
 from glasslog_host.text_files import quote
-from glasslog_lab.derivation.recipe import FLOATS, Node, cast, find_rank, key_of, lora, transpose
-from glasslog_lab.derivation.recipe_evaluation import Evaluator, MismatchError
+from glasslog_lab.derivation.diffusers_adapters import DiffusersAdapter, ModuleNames, is_diffusers_name
+from glasslog_lab.derivation.recipe import FLOATS, Node, TensorSet, cast, find_rank, key_of, lora, transpose
+from glasslog_lab.derivation.recipe_evaluation import Evaluator, MismatchError, UnreadableAdapterError
 from glasslog_lab.derivation.tensor_matching import Pool, find_expert, list_fused, list_pieces
 from glasslog_lab.derivation.tensor_names import LoraName, find_layer, parse_lora, plain
 from glasslog_lab.derivation.tensor_reader import Weights
@@ -25,6 +26,8 @@ RELEASE_ADAPTER = "release the adapter itself, or self-report the merge with `at
 _CONFIG_BYTES_MAX = 1 << 20
 _HALVES = ("BF16", "F16")
 _SAMPLE = 256
+_STRENGTH_WEIGHTS = 8  # the weights from which a strength is estimated
+_STRENGTH_DIGITS = (2, 3, 4)
 
 
 class AdapterConfig:
@@ -32,6 +35,23 @@ class AdapterConfig:
 
     def __init__(self, adapter: Weights) -> None:
         self._adapter = adapter
+
+    @cached_property
+    def is_diffusers(self) -> bool:
+        """Whether the adapter is a LoRA file of diffusers, which has no configuration beside it."""
+        if not any(is_diffusers_name(tensor.name) for tensor in self._adapter.listed.tensors):
+            return False
+        return self._adapter.location.read_file(ADAPTER_CONFIG, _CONFIG_BYTES_MAX) is None
+
+    def select(self, tensor: Tensor) -> AdapterConfig:
+        """Return the settings that apply to one of the adapter's matrices."""
+        if self.is_diffusers and (name := parse_lora(tensor.name)):
+            return _DiffusersConfig(self._adapter, self._file, name.module)
+        return self
+
+    @cached_property
+    def _file(self) -> DiffusersAdapter:
+        return DiffusersAdapter(self._adapter)
 
     @cached_property
     def _values(self) -> Mapping[str, Any]:
@@ -63,6 +83,29 @@ class AdapterConfig:
         return alpha / float(rank**0.5 if self._values.get("use_rslora") else rank)
 
 
+class _DiffusersConfig(AdapterConfig):
+    """The merge settings of one module in a LoRA file of diffusers."""
+
+    is_diffusers = True
+
+    def __init__(self, adapter: Weights, file: DiffusersAdapter, module: str) -> None:
+        super().__init__(adapter)
+        self.label = adapter.label
+        self._module, self._settings = file.read_settings(module)
+
+    @cached_property
+    def _values(self) -> Mapping[str, Any]:
+        return self._settings or {}
+
+    def find_scale(self, target: str, rank: int) -> float:  # noqa: ARG002  the file has its own name for the module
+        if self._settings is None:
+            return 1.0  # diffusers then takes the rank as alpha
+        try:
+            return super().find_scale(self._module, rank)
+        except MismatchError as error:
+            raise UnreadableAdapterError(self.label, f"it has no valid alpha for {quote(self._module)}") from error
+
+
 @dataclass(frozen=True)
 class AdaptedWeight:
     """One weight with its LoRA matrices. ``parts`` are A, B and, for DoRA, the magnitudes."""
@@ -86,7 +129,8 @@ class AdaptedWeight:
         """Return the expression of this adapter merged into ``weight``."""
         flip = self.layouts[-1 if method.other_layout and not self.is_embedding else 0]
         parts = [cast(part, method.update) if method.casts_adapter else part for part in self.parts]
-        return lora([weight, *parts], self.config.find_scale(self.target, self._find_rank(flip)), flip, method.update)
+        scale = method.strength * self.config.find_scale(self.target, self._find_rank(flip))
+        return lora([weight, *parts], scale, flip, method.update)
 
 
 class Method(NamedTuple):
@@ -97,6 +141,7 @@ class Method(NamedTuple):
     casts_adapter: bool = False
     other_layout: bool = False
     in_place: bool = False  # tied weights receive each other's updates
+    strength: float = 1.0  # the `lora_scale` of diffusers' `fuse_lora`
 
 
 def list_adapted(pool: Pool, configure: Callable[[Node], AdapterConfig | None]) -> list[AdaptedWeight]:
@@ -117,11 +162,23 @@ def list_adapted(pool: Pool, configure: Callable[[Node], AdapterConfig | None]) 
     for name, leaf in weights:
         layers[find_layer(name)].append((name, leaf))
     adapted = list[AdaptedWeight]()
+    known = ModuleNames(name for name, _ in weights)
     for key, parts in modules.items():
         if key.adapter not in incomplete and (config := configs[key][0]):
             module = plain(f"{key.module}.").removesuffix(".")
+            if isinstance(config, _DiffusersConfig):
+                module = _find_module(module, known, config.label)
             adapted.append(_adapt(module, parts, layers[find_layer(module)], config))
     return sorted(adapted, key=lambda item: not item.is_embedding)  # the order in which PEFT merges into tied weights
+
+
+def _find_module(module: str, known: ModuleNames, label: str) -> str:
+    """Return the base's name for a module of a diffusers adapter. A guess could call a correct merge wrong."""
+    found = known.find(module)
+    if found is None:
+        cause = f"the base model has no module {quote(module)}, so the adapter has another layout or another base"
+        raise UnreadableAdapterError(label, cause)
+    return found
 
 
 def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterConfig) -> AdaptedWeight:
@@ -204,10 +261,38 @@ class Merges:
                 distances = [float(abs(values - sample).sum()) for values, _, _ in near]
                 self._places[leaf.tensor] = near.pop(distances.index(min(distances)))[1:]
 
-    def list_expressions(self) -> Iterator[dict[str, Node]]:
+    def list_expressions(self, target: TensorSet, evaluator: Evaluator) -> Iterator[dict[str, Node]]:
         """Yield the expressions of the merged tensors for each method, the most common one first."""
+        yield from self._list_with_strength(1.0)
+        if all(item.config.is_diffusers for item in self._adapted):
+            for strength in self._estimate_strengths(target, evaluator):
+                yield from self._list_with_strength(strength)
+
+    def _estimate_strengths(self, target: TensorSet, evaluator: Evaluator) -> list[float]:
+        """Return round numbers near the factor that best fits the model's updates, which no file of diffusers states.
+
+        This is only a proposal: the verifier checks every element with it.
+        """
+        product = norm = 0.0
+        merged = [leaf for leaf in target.refs if leaf.tensor in self._places and evaluator.can_read(leaf)]
+        for leaf in merged[:_STRENGTH_WEIGHTS]:
+            weight, part = self._places[leaf.tensor]
+            expression = self._merge(weight, Method("F32"))
+            if part != weight or not evaluator.can_read(expression):
+                continue
+            before = evaluator.floats(weight).astype("f8")
+            low, high = evaluator.bounds(expression)
+            update = (low.astype("f8") + high) / 2 - before
+            product += float((update * (evaluator.floats(leaf) - before)).sum())
+            norm += float((update * update).sum())
+        if not norm or not isfinite(product / norm):
+            return []
+        rounded = (float(f"{product / norm:.{digits}g}") for digits in _STRENGTH_DIGITS)
+        return [strength for strength in dict.fromkeys(rounded) if strength not in (0, 1)]
+
+    def _list_with_strength(self, strength: float) -> Iterator[dict[str, Node]]:
         seen = list[dict[str, Node]]()
-        for method in self._list_methods():
+        for method in (method._replace(strength=strength) for method in self._list_methods()):
             merged = {weight: self._merge(weight, method) for weight in self.weights}
             nodes = {
                 tensor.name: cast(_replace(part, weight, merged[weight]), tensor.dtype)

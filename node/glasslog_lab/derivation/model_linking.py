@@ -14,8 +14,9 @@ from glasslog.predicates.model import Operation
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab.derivation.diffusers_adapters import is_alpha
 from glasslog_lab.derivation.initial_weights_derivation import Start, link_start
-from glasslog_lab.derivation.recipe_evaluation import Evaluator, MismatchError
+from glasslog_lab.derivation.recipe_evaluation import Evaluator, MismatchError, UnreadableAdapterError
 from glasslog_lab.derivation.recipe_planner import Draft, Planner, decide, plan_average
 from glasslog_lab.derivation.recipe_summary import describe, list_operations
 from glasslog_lab.derivation.recipe_verifier import UnmergedError, Verdict, redo
@@ -23,7 +24,7 @@ from glasslog_lab.derivation.run_states import Run, State, read_runs
 from glasslog_lab.derivation.state_search import Search, StateMatch, UncheckedError
 from glasslog_lab.derivation.tensor_list_guessing import read_ties
 from glasslog_lab.derivation.tensor_matching import list_namesakes
-from glasslog_lab.derivation.tensor_names import has_lora, is_adapter
+from glasslog_lab.derivation.tensor_names import has_lora, is_adapter, parse_lora
 from glasslog_lab.derivation.tensor_reader import Weights
 
 __all__ = ["Link", "Start", "Weights", "link_average", "link_files", "link_found", "link_model", "link_start", "redo"]
@@ -121,13 +122,33 @@ def link_files(model: Weights, base: Weights, adapter: Weights | None, planner: 
         same = f"{model.label} has exactly the tensors of {source}: nothing was cast, so there is no derivation"
         raise UnmergedError(model.label) if adapter else MismatchError(same)
     draft = planner.from_files(model.listed, base, adapter, model)
+    try:
+        _check_reproduced(draft, model, adapter, source)
+        return _link(model, decide(draft.list_recipes(), model, files), source, (), files)
+    except MismatchError:
+        if adapter is not None:
+            _check_understood(adapter, draft)
+        raise
+
+
+def _check_understood(adapter: Weights, draft: Draft) -> None:
+    """Refuse an adapter with a tensor of unknown meaning, which may be what the recomputed merge lacks."""
+    if not adapter.listed.tensors:
+        raise UnreadableAdapterError(adapter.label, adapter.measured.no_root or "it has no tensors")
+    replacements = {leaf for leaves in draft.pairs.values() for leaf in leaves}
+    for leaf in adapter.listed.refs:
+        if not (parse_lora(leaf.tensor.name) or is_alpha(leaf.tensor) or leaf in replacements):
+            cause = f"{quote(leaf.tensor.name)} is neither a LoRA matrix nor a tensor of the model"
+            raise UnreadableAdapterError(adapter.label, cause)
+
+
+def _check_reproduced(draft: Draft, model: Weights, adapter: Weights | None, source: str) -> None:
     for tensor in draft.missing:
         if namesakes := list_namesakes(tensor, draft.pairs):
             what = "the merge of the adapter" if adapter else f"a cast from {namesakes[0].dtype} to {tensor.dtype}"
             what = what if adapter or namesakes[0].dtype != tensor.dtype else f"the one in {source}"
             raise MismatchError(f"{quote(tensor.name)} of {model.label} is not {what}")
         raise MismatchError(f"no tensor of {source} reproduces {quote(tensor.name)} of {model.label}")
-    return _link(model, decide(draft.list_recipes(), model, files), source, (), files)
 
 
 def link_average(model: Weights, files: Sequence[Weights], runs: Sequence[Run], planner: Planner) -> Link:

@@ -39,6 +39,17 @@ class MismatchError(OperatingError):
         super().__init__("MODEL-08", fact, next_step or "name exactly the files that the model was made from")
 
 
+class UnreadableAdapterError(MismatchError):
+    """The error for an adapter whose layout is not understood. It says nothing about whether the model is its merge."""
+
+    def __init__(self, label: str, cause: str) -> None:
+        next_step = (
+            "save it as a LoRA with PEFT or diffusers; or release the adapter itself; or self-report the merge by "
+            "naming only the base model"
+        )
+        super().__init__(f"the adapter {label} cannot be read, so its merge was not checked: {cause}", next_step)
+
+
 class Evaluator:
     """An evaluator that finds each tensor by digest in ``files``, or recomputes it as ``restored`` specifies."""
 

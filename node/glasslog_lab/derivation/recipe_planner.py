@@ -9,7 +9,7 @@ from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.lora_merges import AdapterConfig, Merges, list_adapted
-from glasslog_lab.derivation.recipe import FLOATS, Node, Recipe, TensorSet, cast, key_of, mean, ref
+from glasslog_lab.derivation.recipe import FLOATS, Key, Node, Recipe, TensorSet, cast, key_of, mean, ref
 from glasslog_lab.derivation.recipe_evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.recipe_verifier import PartialMergeError, UnmergedError, Verdict, verify
 from glasslog_lab.derivation.tensor_matching import Digests, Matcher, Pool, list_namesakes, make_pool, pair_by_name
@@ -44,7 +44,8 @@ class Draft:
         """Yield a recipe for each way in which the adapter may have been merged. Unexplained tensors count as new."""
         leaves = {leaf.tensor.name: leaf for leaf in self.target.refs}
         proposed = set[frozenset[Node]]()
-        for merged in self.merges.list_expressions() if self.merges.weights else [dict[str, Node]()]:
+        expressions = self.merges.list_expressions(self.target, self.evaluator)
+        for merged in expressions if self.merges.weights else [dict[str, Node]()]:
             # The first recipe with these operands is always proposed, so that the verifier names the cause.
             operands = frozenset(leaf for node in merged.values() for leaf in node.refs())
             probe = min(merged, key=lambda name: leaves[name].tensor.parameters, default="")
@@ -147,7 +148,12 @@ class Planner:
     def from_files(self, target: TensorSet, base: Weights, adapter: Weights | None, model: Weights | None) -> Draft:
         """Draft a recipe that derives a target from a base model, merged with an adapter if one is given."""
         files = [base, *([adapter] if adapter else [])]
-        pool = make_pool(base.listed) if adapter is None else _overlay(base.listed, adapter.listed)
+        if adapter is None:
+            pool = make_pool(base.listed)
+        elif AdapterConfig(adapter).is_diffusers:  # it may adapt several components, so no one prefix fits
+            pool = [*make_pool(adapter.listed), *make_pool(base.listed)]
+        else:
+            pool = _overlay(base.listed, adapter.listed)
         evaluator = Evaluator([*files, *([model] if model else [])], {})
         draft = Draft(target, [weights.listed for weights in files], evaluator, pair_by_name(target.tensors, pool))
         self._merge_and_match(draft, pool, files[1:])
@@ -175,11 +181,19 @@ class Planner:
         self._match(draft, [(name, leaf) for name, leaf in pool if leaf.tensor.name not in merged], pairs)
 
     def _merge_and_match(self, draft: Draft, pool: Pool, adapters: Sequence[Weights]) -> None:
-        configs = [(weights.listed, AdapterConfig(weights)) for weights in adapters]
+        stored = dict[Key, tuple[Tensor, AdapterConfig]]()
+        for weights in adapters:
+            config = AdapterConfig(weights)
+            for tensor in weights.listed.tensors:
+                stored.setdefault(key_of(tensor), (tensor, config))
 
         def configure(leaf: Node) -> AdapterConfig | None:
             key = key_of(draft.restored.get(leaf, leaf).refs()[0].tensor)
-            return next((config for tensors, config in configs if key in tensors.keys), None)
+            if key not in stored:
+                return None
+            tensor, config = stored[key]
+            is_in_file = any(leaf.root == weights.listed.root for weights in adapters)
+            return config.select(leaf.tensor if is_in_file else tensor)  # a state has other names
 
         merges = draft.merges = Merges(list_adapted(pool, configure) if adapters else ())
         for tensor in draft.target.tensors if merges.weights else ():

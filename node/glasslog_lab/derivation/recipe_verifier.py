@@ -218,8 +218,10 @@ def _check_sums(sums: Sequence[tuple[Node, Node]], evaluator: Evaluator, label: 
         unmerged = unmerged and merges and evaluator.digest(_without_adapter(node)) == leaf.tensor.content
         if outside is None and (count := evaluator.count_outside(leaf, node)):
             what = "the merge of the adapter" if merges else "the average"
-            outside = f"{quote(leaf.tensor.name)} of {label} is not {what}"
-            outside += f": {count:,} of {leaf.tensor.parameters:,} elements differ by more than rounding allows"
+            cause = f"{count:,} of {leaf.tensor.parameters:,} elements differ by more than rounding allows"
+            if merges and evaluator.digest(_without_adapter(node)) == leaf.tensor.content:
+                cause = "it has the base model's values, as when a loader skips a module of the adapter"
+            outside = f"{quote(leaf.tensor.name)} of {label} is not {what}: {cause}"
         if outside and not unmerged:
             raise MismatchError(outside, _MERGE_AGAIN if merges else None)
     if unmerged:

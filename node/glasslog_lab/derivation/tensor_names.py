@@ -17,6 +17,9 @@ _LORA = re.compile(
     r"(?P<module>.+)\.(?P<part>lora_(?:embedding_)?[AB]|lora_magnitude_vector)"
     r"(?:\.(?!weight$|bias$)(?P<adapter>[^.]+))?(?:\.weight|(?P<bias>\.bias))?"
 )
+_DOWN_UP = re.compile(r"(?P<module>.+)\.(?:lora\.|lora_linear_layer\.|lora_)(?P<part>down|up)\.weight")
+_PROCESSOR = re.compile(r"(?P<module>.+?)(?:\.processor)?\.to_(?P<role>[qkv]|out)_lora\.(?P<part>down|up)\.weight")
+_PARTS = {"down": "lora_A", "up": "lora_B"}
 _WRAPPERS = re.compile(
     r"(?<![^.])(?:base_layer|original_module|modules_to_save\.[^.]+|_orig_mod|_checkpoint_wrapped_module)\."
 )
@@ -33,9 +36,23 @@ class LoraName(NamedTuple):
 
 @lru_cache(1 << 16)
 def parse_lora(name: str) -> LoraName | None:
-    """Return the parts of a LoRA tensor's name, or None for any other tensor."""
-    found = _LORA.fullmatch(name)
-    return found and LoraName(found["module"], found["part"] + (found["bias"] or ""), found["adapter"] or "")
+    """Return the parts of a LoRA tensor's name, or None for any other tensor. The parts have PEFT's names."""
+    if found := _LORA.fullmatch(name):
+        return LoraName(found["module"], found["part"] + (found["bias"] or ""), found["adapter"] or "")
+    if found := _DOWN_UP.fullmatch(name):  # diffusers and Kohya
+        return LoraName(found["module"], _PARTS[found["part"]], "")
+    if found := _PROCESSOR.fullmatch(name):  # diffusers, before it used PEFT
+        return LoraName(_name_projection(found["module"], found["role"]), _PARTS[found["part"]], "")
+    return None
+
+
+def _name_projection(attention: str, role: str) -> str:
+    """Return the module of an attention layer that computes its queries, keys, values or output."""
+    if attention.endswith(".self_attn"):  # of a text encoder
+        return f"{attention}.{role}_proj"
+    if role == "out":
+        return f"{attention}.to_out.0"
+    return f"{attention}.to_{role}"
 
 
 def has_lora(tensors: Iterable[Tensor]) -> bool:
@@ -49,7 +66,7 @@ def has_adapter(tensors: Iterable[Tensor]) -> bool:
 
 
 def is_adapter(tensors: Iterable[Tensor]) -> bool:
-    """Return whether tensors are a LoRA adapter as PEFT saves it, without the model that it adapts."""
+    """Return whether tensors are a LoRA adapter as PEFT or diffusers saves it, without the model that it adapts."""
     return any((lora := parse_lora(tensor.name)) and not lora.adapter for tensor in tensors)
 
 
