@@ -238,7 +238,7 @@ def test_limits_hold_without_a_look_at_all_records_for_each_new_one(
 def test_folder_is_the_users(
     monkeypatch: pytest.MonkeyPatch, system: str, variable: str, home: str, folder: str | None
 ) -> None:
-    monkeypatch.setattr("glasslog_artifacts.files.digest_cache.sys", Mock(platform=system))
+    monkeypatch.setattr("glasslog_host.files.user_folders.sys", Mock(platform=system))
     monkeypatch.setenv("XDG_CACHE_HOME", variable)
     monkeypatch.setenv("HOME", home)
     cache = open_user_cache()
