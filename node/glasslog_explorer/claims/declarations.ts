@@ -77,9 +77,10 @@ export interface BuildDefinition { buildType: string; externalParameters: ValueM
 export interface TrainingSegment { run: Commitment; number: number | bigint; firstStep: number | bigint;
     lastStep: number | bigint; previousHead: Commitment; head: Commitment; stepsRoot: Commitment;
     paramsRoot?: Commitment; optimizerRoot?: Commitment; checkpoint?: Resource; records: number | bigint;
-    skipped: number | bigint; tokens?: string; flop?: string; seams: Seam[]; coverage?: Coverage; consumed?: Consumed;
-    lossCurve: LossPoint[]; rankHeads?: Commitment; closed: "continues" | "checkpoint" | "finished" | "aborted";
-    ended: string; evidence: Resource[]; }
+    skipped: number | bigint; tokens?: string; flop?: string; computeEstimate?: ComputeEstimate; seams: Seam[];
+    coverage?: Coverage; consumed?: Consumed; lossCurve: LossPoint[]; rankHeads?: Commitment;
+    closed: "continues" | "checkpoint" | "finished" | "aborted"; ended: string; evidence: Resource[]; }
+export interface ComputeEstimate { flop: string; method: string; lowerBound: boolean; }
 export interface Seam { kind: "resume" | "rollback" | "gap"; step: number | bigint; lost: number | bigint;
     reason?: string; }
 export interface Coverage { steps?: number | bigint; committed?: number | bigint; distance?: number | bigint;
@@ -335,9 +336,11 @@ export const FORMS: Record<string, Record<string, string>> = {
     resolvedDependencies: "?*Resource", },
   TrainingSegment: { run: "!Commitment", number: "!#0", firstStep: "!#0", lastStep: "!#0", previousHead: "!Commitment",
     head: "!Commitment", stepsRoot: "!Commitment", paramsRoot: "?Commitment", optimizerRoot: "?Commitment",
-    checkpoint: "?Resource", records: "!#0", skipped: "!#0", tokens: "?$13", flop: "?$13", seams: "?*Seam",
-    coverage: "?Coverage", consumed: "?Consumed", lossCurve: "?*LossPoint", rankHeads: "?Commitment",
-    closed: "!=continues|checkpoint|finished|aborted", ended: "!$6", evidence: "?*Resource", },
+    checkpoint: "?Resource", records: "!#0", skipped: "!#0", tokens: "?$13", flop: "?$13",
+    computeEstimate: "?ComputeEstimate", seams: "?*Seam", coverage: "?Coverage", consumed: "?Consumed",
+    lossCurve: "?*LossPoint", rankHeads: "?Commitment", closed: "!=continues|checkpoint|finished|aborted", ended: "!$6",
+    evidence: "?*Resource", },
+  ComputeEstimate: { flop: "!$13", method: "!$1", lowerBound: "!flag", },
   Seam: { kind: "!=resume|rollback|gap", step: "!#0", lost: "!#0", reason: "?$8", },
   Coverage: { steps: "?#0", committed: "?#0", distance: "?#0", trailing: "?#0", frozenReads: "?#0", frozenReused: "?#0",
     gaps: "?#0", unbound: "?#0", },
