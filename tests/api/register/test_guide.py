@@ -64,7 +64,7 @@ def test_a_parents_run_is_no_run_of_the_child(log):
 
 def test_news_has_the_recent_release_and_the_withdrawal_that_reaches_it(log):
     assert [row[1:] for row in log.query(NEWS)] == [
-        ("release", OTHER_LAB, "merged", "1", "flagged"),
+        ("release", OTHER_LAB, "merged", "1", "now flagged"),
         ("withdrawal", LAB, "research", "1", "safety"),
     ]
 
