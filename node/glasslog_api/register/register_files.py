@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from glasslog_api.register.lineage_rows import BASES
-from glasslog_api.register.tables import TABLES, UNKNOWN, AncestryRow, CheckpointRow, EdgeRow, Row
+from glasslog_api.register.tables import TABLES, UNKNOWN, AncestryRow, EdgeRow, Row
 from glasslog_host.csv_output import write_csv
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_read, replace_file, sync_folder, write_durably
@@ -77,16 +77,26 @@ def _refuse_other(path: Path) -> NoReturn:
 
 def _read_from_folder(folder: Path) -> list[str] | None:
     names = {name for name in os.listdir(folder) if not is_temporary(name)}  # noqa: PTH208 - only names are needed
+    for table in _CSV_TABLES:
+        if f"{table}.csv" in names:
+            _check_header(folder / f"{table}.csv", table)
     if "checkpoint.csv" not in names:
         if not names <= {f"{table}.csv" for table in _CSV_TABLES}:  # a first run may have been killed
             _refuse_other(folder)
         return None
     with (folder / "checkpoint.csv").open(encoding="utf-8-sig", newline="") as file:
         # The signed checkpoint's other lines are not needed, and can exceed the limit on a field's length.
-        header, row = csv.reader([file.readline(), file.readline()])
-    if tuple(header[:3]) != CheckpointRow._fields[:3]:
-        _refuse_other(folder)
+        _, row = csv.reader([file.readline(), file.readline()])
     return row
+
+
+def _check_header(path: Path, table: str) -> None:
+    """Refuse a file that only has a table's name. Later columns are not compared, so that releases can add some."""
+    columns = ("log_index", "kind", "author") if table == "ancestors" else TABLES[table]._fields[:3]
+    expected = ",".join(columns).encode("utf-8-sig")
+    with path.open("rb") as file:
+        if file.read(len(expected)) != expected:
+            _refuse_other(path)
 
 
 def _read_from_database(path: Path) -> list[str] | None:

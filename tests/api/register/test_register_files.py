@@ -73,6 +73,16 @@ def test_nothing_but_a_register_is_replaced(log):
         assert "REGISTER-03" in run_cli("log", "register", *arguments, *COPY).stderr
     assert Path("notes.txt").read_text() == "mine"
 
+    # A killed first run also leaves a folder without a checkpoint.
+    assert run_cli("log", "register", "tables", "--csv", *COPY).returncode == 0
+    Path("tables/checkpoint.csv").unlink()
+    assert run_cli("log", "register", "tables", "--csv", *COPY).returncode == 0
+    for _ in range(2):
+        Path("tables/datasets.csv").write_text("my,only,copy")
+        assert "REGISTER-03" in run_cli("log", "register", "tables", "--csv", *COPY).stderr
+        assert Path("tables/datasets.csv").read_text() == "my,only,copy"
+        Path("tables/checkpoint.csv").unlink(missing_ok=True)
+
 
 def test_an_update_reads_only_the_new_entries(log):
     def answer(path, _):
