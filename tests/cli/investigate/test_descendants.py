@@ -51,6 +51,13 @@ def test_descendants_are_found_through_runs_merges_teachers_publishers_and_pins(
     assert f"model guess@1 by {acme.name} (log index {log.at['guess']}): matches only by digest" in text
 
 
+def test_a_descendant_is_shown_by_the_attestation_that_cites_the_origin(log):
+    log.say(LAB, "forgetful", model("late"))
+    log.say(LAB, "corrected", model("late", base_model=(log.cite("student"),)))
+    (found,) = log.run("model", "lineage", root("student").hex(), "--descendants", "--json").json["descendants"]
+    assert found["index"] == log.at["corrected"]
+
+
 @MODES
 def test_a_dataset_is_named_by_its_root_or_its_attestation(log, mode, tmp_path):
     (tmp_path / "crawl.json").write_text(to_json(log.said["crawl"]))

@@ -52,7 +52,7 @@ class Descendant:
     """A model, dataset or pin that was made from an origin, directly or through other models and datasets.
 
     Attributes:
-        work: Its first attestation that counts.
+        work: Its first attestation that names the origin, or else the first that counts.
         name: Its name, or a pin's source.
         version: Its version, or a pin's commit.
         match: What ties it to the origin. ``citation``: binding references (Q6). ``digest``: a reference to the digest
@@ -219,12 +219,17 @@ def _list_derived(claims: Claims, origin: Origin, own_digests: set[bytes], ances
             continue
         own = claims.by(work.author)
         links = list_links(own, type(work.predicate), digest)
-        if not any(link.source.digest != digest and link.source.digest in ancestors for link in links):
+        to_ancestors = [link for link in links if link.source.digest != digest and link.source.digest in ancestors]
+        if not to_ancestors:
             continue
+        # A correction may have added the parent that the first attestation lacks.
+        citing = {link.by.index for link in to_ancestors}
         name = work.predicate.name
         version = work.predicate.version or find_version(own, work)
         descendant = Descendant(work, name, version, _find_match(links, origin, own_digests))
-        found.setdefault((work.author, name, version, digest), descendant)
+        key = (work.author, name, version, digest)
+        if key not in found or (work.index in citing and found[key].work.index not in citing):
+            found[key] = descendant
     return list(found.values())
 
 
