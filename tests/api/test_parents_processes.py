@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import shutil
 from pathlib import Path
 
@@ -179,6 +180,56 @@ def test_files_that_were_copied_from_the_base_name_no_further_parent(pins):
     configure("./left", "./right")
     model = describe(publish(pins, dry_run=True, base="merged"))
     assert (len(model["baseModel"]), model.get("baseModelRelation")) == (1, None)
+
+
+def test_a_merge_that_reuses_the_configuration_of_its_parent_cites_all_parents(pins):
+    release(pins, "previous", "new")
+    configure("./previous", "./new", folder="previous")
+    configure("./previous", "./new")
+    for base in (None, "previous"):
+        bases, warnings = plan(pins, base=base)
+        assert (len(bases), count_cited(bases), warnings) == (2, 2, ())
+
+
+def test_no_base_stands_for_a_list_of_parents_that_cannot_be_read(pins):
+    release(pins, "left", "right")
+    configure("./left", "./right")
+    path = Path("tuned", CONFIGURATION)
+    path.write_bytes("# mélange\n".encode("cp1252") + path.read_bytes())
+    for base in (None, "left", ["left", "right"]):
+        (warning,) = plan(pins, base=base)[1]
+        assert (warning.code, "UTF-8" in warning.fact) == ("base-not-cited", True)
+
+
+def test_the_base_of_a_merged_adapter_that_was_never_released_is_cited(pins):
+    release(pins, "left", "right", "trained-on")
+    save(pins, "lora")
+    configure("./left+./lora", "./right")
+    Path("lora/adapter_config.json").write_text('{"base_model_name_or_path": "org/public-name-of-left"}')
+    bases, warnings = plan(pins)
+    assert (len(bases), warnings) == (3, ())
+
+    Path("lora/adapter_config.json").write_text('{"base_model_name_or_path": "./trained-on"}')
+    publish(pins)
+    withdraw(pins, "trained-on")
+    assert len(list_refusals(pins)) == 1
+
+
+def test_a_correction_that_drops_a_parent_names_the_attestation_that_still_cites_it(pins):
+    release(pins, "left", "mistaken")
+    wrong = publish(pins, base=["left", "mistaken"])
+    glasslog.withdraw(f"{wrong.name}@{wrong.version}", reason="error", **pins.options())
+    assert plan(pins, base=["left", "mistaken"], description="corrected")[1] == ()
+    with pins.logging_nothing(), pytest.raises(glasslog.OperatingError, match="PUBLISH-09") as raised:
+        publish(pins, base="left")
+
+    (command,) = re.findall("`glasslog (.*?)`", raised.value.next_step)
+    assert run_cli(*shlex.split(command)).returncode == 0
+    publish(pins, base="left")
+    withdraw(pins, "mistaken")
+    assert list_refusals(pins) == []
+    withdraw(pins, "left")
+    assert len(list_refusals(pins)) == 1
 
 
 def test_a_model_with_a_run_cites_its_further_parents(pins):

@@ -28,11 +28,15 @@ type ReadFile = Callable[[str], bytes | None]
 
 
 class DeclaredParent(NamedTuple):
-    """A parent as one ``file`` names it: by a path, a repository or any other text, and perhaps a revision."""
+    """A parent as one ``file`` names it: by a path, a repository or any other text, and perhaps a revision.
+
+    ``problem`` says why the file's list of parents cannot be read. The entry then stands for any number of them.
+    """
 
     file: str
     name: str
     revision: str | None = None
+    problem: str | None = None
 
     @property
     def repository(self) -> str | None:
@@ -92,7 +96,10 @@ class Declarations:
 def read_declarations(read: ReadFile) -> Declarations:
     """Return what a model's files declare. A malformed file raises nothing."""
     card = read_declared(read(CARD_NAME) or b"")
-    parents = [DeclaredParent(CARD_NAME, name) for name in card.base_models]
+    parents = list[DeclaredParent]()
+    for name in card.base_models:
+        problem = "; ".join(card.problems) if name == UNREADABLE_BASE else None
+        parents.append(DeclaredParent(CARD_NAME, name, problem=problem))
     problems = list(card.problems)
     relation = card.relation
 
@@ -109,7 +116,7 @@ def read_declarations(read: ReadFile) -> Declarations:
         except OperatingError as error:
             # An unreadable list must not pass for an empty one.
             problems.append(error.fact)
-            parents.append(DeclaredParent(file, UNREADABLE_BASE))
+            parents.append(DeclaredParent(file, UNREADABLE_BASE, problem=error.fact))
             continue
         for model in models:
             name, _, revision = model.partition("@")

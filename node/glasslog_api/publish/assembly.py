@@ -133,10 +133,14 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     lineage = _find_lineage(empty, request)
     inputs = _read_inputs(empty, request, lineage.provenance, datasets)
     assembled = _assemble_with_proofs(empty, request, lineage, inputs)
-    unknown = (*lineage.resolver.privacy.warnings, *_warn_of_unknown_origins(lineage.provenance, own))
-    for warning in unknown:
+    further = (
+        *lineage.resolver.privacy.warnings,
+        *_warn_of_unknown_origins(lineage.provenance, own),
+        *assembled.plan.warn_of_dropped_parents(),
+    )
+    for warning in further:
         request.on_note(f"Warning: {warning.fact}. Next: {warning.next_step}.")
-    return replace(assembled, warnings=(*assembled.warnings, *unknown))
+    return replace(assembled, warnings=(*assembled.warnings, *further))
 
 
 def _find_lineage(empty: ReleasePlan, request: PublishRequest) -> ReleaseLineage:

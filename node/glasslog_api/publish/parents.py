@@ -81,16 +81,28 @@ def collect_parents(
     # 1. Which parents do the model's own files name?
     named = list_declared_parents(location, {file.name for file in measured.files})
     sources = [*bases, *recorded]
-    declared = [each for each in named if not _is_inherited(each.file, location, sources)]
+    # A merge can be made with the same configuration as its parent, which that configuration then names.
+    originals = [base for base in sources if not _is_merged_by(base, named)]
+    inherited = {file for file in {each.file for each in named} if _is_inherited(file, location, originals)}
+    for file in sorted(inherited - {CARD_NAME}):
+        resolver.on_note(f"{file} equals the base's own, so it is taken to describe the base, and not this model.")
+    declared = [each for each in named if each.file not in inherited]
     collection.add_declared(declared, location, Role.BASE, sources)
     direct = [*bases, *collection.found]
 
-    # 2. Is a parent itself a merge that was never released, such as a stage of `mergekit-multi`?
+    # 2. Is a parent itself a merge or a merged adapter that was never released, such as a stage of `mergekit-multi`?
     for parent in collection.cited:  # grows during the loop
         if parent.location is not None and not parent.is_attested and read_pin(parent.reference) is None:
-            merged = [each for each in list_declared_parents(parent.location) if each.is_merged]
+            of_parent = list_declared_parents(parent.location)
+            merged = [each for each in of_parent if each.is_merged]
             others = [each for each in bases if each is not parent]
             collection.add_declared(merged, parent.location, Role.ANCESTOR, others)
+
+            # An adapter's base is usually another parent of the merge.
+            siblings = [each for each in direct if each is not parent]
+            if siblings:
+                adapted = [each for each in of_parent if each.file == ADAPTER_CONFIGURATION]
+                collection.add_declared(adapted, parent.location, Role.ANCESTOR, siblings)
 
     # 3. Is a component of a pipeline a release of its own?
     for name, root in components.items():
@@ -139,12 +151,17 @@ class _Collection:
         waiting = list[DeclaredParent]()
         failures = dict[DeclaredParent, str]()
 
+        # No number of given parents shows that a list which cannot be read is complete.
+        self._report([each for each in declared if each.problem is not None], folder, failures)
+        declared = [each for each in declared if each.problem is None]
+
         # 1. A parent that the tool loaded from this machine is identified by its weights.
         configured = [each for each in declared if each.file != CARD_NAME]
         loaded = list[Parent]()
         for each in configured:
             # --base overrides an adapter's configuration, whose base may have moved or changed since.
-            paths = [] if each.file == ADAPTER_CONFIGURATION and known else _find_paths(each, folder)
+            is_overridden = each.file == ADAPTER_CONFIGURATION and role is Role.BASE and bool(known)
+            paths = [] if is_overridden else _find_paths(each, folder)
             if len(paths) > 1:
                 failures[each] = f"it may be {paths[0]} or {paths[1]}"
             parent = self._open(each, str(paths[0]), role, failures) if len(paths) == 1 else None
@@ -217,6 +234,10 @@ class _Collection:
                 code, source = "card-base-not-cited", "the model card"
             else:
                 code, source = "base-not-cited", f"{each.file} in {folder}"
+            if each.problem is not None:
+                fact = f"the parents in {source} cannot be read, so some may not be cited: {each.problem}"
+                self.omitted.append(Reason(code, fact, "correct that file", each.file))
+                continue
             option = f"{self._option} with its weights"
             if each.address is not None and "/" in (each.repository or ""):
                 option = f"{self._option} {quote_word(each.address)}"
@@ -226,6 +247,12 @@ class _Collection:
                 "so its withdrawal would not reach this model"
             )
             self.omitted.append(Reason(code, fact, f"add {option}", each.file))
+
+
+def _is_merged_by(base: Parent, declared: Sequence[DeclaredParent]) -> bool:
+    """Return whether a merge's configuration names a base."""
+    merged = [each for each in declared if each.is_merged]
+    return len(_drop_namesakes(merged, [base], [base])) < len(merged)
 
 
 def _is_inherited(file: str, location: Location, bases: Sequence[Parent]) -> bool:

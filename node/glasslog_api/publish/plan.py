@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -29,6 +29,7 @@ from glasslog_api.parts.model_cards import drop_card
 from glasslog_api.publish.model_citation import identify_model
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_api.publish.provenance import Checkpoint, OtherModels, Provenance, RecordedRun
+from glasslog_api.verify.result import Reason
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_artifacts.weights.variant_roots import cite_variants
@@ -93,6 +94,7 @@ class ReleasePlan:
     _model_id: bytes = b""
     _runs: tuple[Resource, ...] = ()
     _uncited_bases: list[Resource] = field(default_factory=list[Resource])
+    _parents: list[Resource] = field(default_factory=list[Resource])
     _evaluations: list[Resource] = field(default_factory=list[Resource])
 
     @property
@@ -247,6 +249,7 @@ class ReleasePlan:
         bases = [*fields.get("base_model", ()), *self._uncited_bases, *([base] if is_uncited else [])]
         bases += provenance.other_parents
         fields["base_model"] = _drop_repeated(filter(None, bases))
+        self._parents = [*fields["base_model"], *filter(None, [base, parent])]
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
         statement, manifest = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
         statement = self._find_same_model(statement) or statement
@@ -329,6 +332,28 @@ class ReleasePlan:
             if is_repeated and logged.reasons and withdrawn.disowned_at is None:
                 fact = f"you withdrew exactly this release as an error (log index {withdrawn.index})"
                 refuse("PUBLISH-05", fact, f"correct what was wrong, or {_NEW_VERSION}")
+
+    def warn_of_dropped_parents(self) -> Iterator[Reason]:
+        """Yield a warning for each earlier attestation of this version that cites a parent which the plan lacks.
+
+        The withdrawal of a release leaves its model attestation, and a lineage has the parents of all of them (Q5).
+        """
+        if self.earlier is not None:
+            return
+        cited = set(map(identify_model, self._parents))
+        models = {logged.released.model.index: logged.released.model for logged in self.history}
+        for model in models.values():
+            if self.own.claims.is_retracted(model) or set(self.measured.roots).isdisjoint(model.digests(TENSORS)):
+                continue
+            if cited.issuperset(map(identify_model, model.predicate.base_model)):
+                continue
+            fact = (
+                f"this release leaves out a parent that your earlier attestation of its weights cites (log index "
+                f"{model.index}), and that parent stays in its lineage while the attestation stands"
+            )
+            options = {"target": model.id.hex(), "reason": "error", "since": today(), **self.node_options}
+            withdraw = format_command("attest", "withdrawal", **options)
+            yield Reason("base-not-cited", fact, f"cite that parent; or, if it was a mistake, first run `{withdraw}`")
 
     def check_not_withdrawn(self) -> None:
         """Refuse weights that their author withdrew: ``verify`` would refuse the new release too.
