@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 _DATE_BASIS = "CLOCK-04"  # says how exact the dates are, and reports no fault
 _DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
 _LONG_LOG = 50_000  # leaves
-_OBJECTS_PER_COLLECTION = 50_000  # decoded attestations have no cycles, so most garbage collections find nothing
+OBJECTS_PER_COLLECTION = 50_000  # decoded attestations have no cycles, so most garbage collections find nothing
 _SHOWN = 3  # findings printed per rule; JSON and reports have up to 100
 _PLAIN_SECONDS = 5.0  # the interval between progress lines without a terminal
 
@@ -82,7 +82,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     """
     from glasslog_api.audit_log import audit
 
-    gc.set_threshold(_OBJECTS_PER_COLLECTION)
+    gc.set_threshold(OBJECTS_PER_COLLECTION)
     if since is not None and state is not None:  # a usage error, which has no JSON form
         refuse("VERIFY-05", "--since and --state are both given")
     try:

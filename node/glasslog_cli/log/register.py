@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -12,7 +13,7 @@ import typer
 from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnProgress
 from glasslog_api.register.register import register
-from glasslog_cli.audit.command import show_progress
+from glasslog_cli.audit.command import OBJECTS_PER_COLLECTION, show_progress
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption
 from glasslog_cli.output import print_result
 
@@ -32,6 +33,7 @@ def command(
 
     Exit status: 0 written; 2 not written, for example because the log is not intact or does not extend the register.
     """
+    gc.set_threshold(OBJECTS_PER_COLLECTION)
     with _show_stages() as on_progress:
         result = register(path, log=log, policy=policy, csv=as_csv, on_progress=on_progress)
     rows = result.rows
