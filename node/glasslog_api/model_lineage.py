@@ -166,7 +166,8 @@ def lineage(  # noqa: PLR0913 - keyword arguments, one for each option of the co
                 return _make_result(details)
             from glasslog_api.model_sbom import write_lineage
 
-            return _make_result(replace(details, sbom=write_lineage(format, view, claims, details, at)))
+            sbom = write_lineage(format, view, found, traced, pins, at, details.cautions)
+            return _make_result(replace(details, sbom=sbom))
 
 
 def _collect_details(

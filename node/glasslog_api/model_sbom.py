@@ -7,10 +7,11 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from glasslog.audit.report import Report
 from glasslog.claims.assessment.answer.doubts import Recency
+from glasslog.claims.assessment.lineage_pins import PinOfPart
 from glasslog.claims.assessment.model_state import WorkState, apply_report, examine, examine_dataset
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import list_releases_of
@@ -18,6 +19,7 @@ from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import find_cited
 from glasslog.claims.index.withdrawals import list_withdrawals, stands
 from glasslog.claims.lineage.components import Component, ComponentGraph
+from glasslog.claims.lineage.lineage import Lineage
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.dataset import Dataset
@@ -29,6 +31,7 @@ from glasslog.predicates.release import Release
 from glasslog.text.sentences import say
 from glasslog_api.arguments import OnProgress
 from glasslog_api.assess_model import find_recency, has_unwitnessed_refusal
+from glasslog_api.logged_model import LoggedModel
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.sbom.collection import LogFacts, collect_sbom
 from glasslog_lab.formats.sbom.contents import UNKNOWN, Sbom
@@ -38,16 +41,22 @@ from glasslog_lab.formats.sbom.spdx_writer import write_document
 from glasslog_lab.verified_attestations import LoggedStatement
 from glasslog_reader.log_view import AskedModel, LogView
 
-if TYPE_CHECKING:
-    from glasslog_api.model_lineage import LineageDetails
 
-
-def write_lineage(form: str, view: LogView, claims: Claims, details: LineageDetails, at: int | None) -> bytes | None:
+def write_lineage(
+    form: str,
+    view: LogView,
+    found: LoggedModel,
+    lineage: Lineage,
+    pins: Sequence[PinOfPart],
+    at: int | None,
+    cautions: Sequence[str],
+) -> bytes | None:
     """Return the SBOM of a traced model as ``cyclonedx`` or ``spdx``; None if nobody has attested or pinned it."""
-    digest, author = details.lineage.root, details.lineage.publisher
+    claims = found.claims
+    digest, author = lineage.root, lineage.publisher
     root = Component(Model, digest)
     if author is None:
-        root.pins = [each.pin for each in details.pins if each.digest == digest]
+        root.pins = [each.pin for each in pins if each.digest == digest]
         root.describing = list(root.pins)
         if not root.pins:
             return None
@@ -55,8 +64,8 @@ def write_lineage(form: str, view: LogView, claims: Claims, details: LineageDeta
         _add_own_attestations(claims, root, author)
     evaluations = [] if author is None else _list_evaluations(claims, root, author)
     graph = ComponentGraph(claims, root, author, evaluations)
-    notes = [] if details.listed is None else details.listed.describe()
-    sbom = _collect(view, claims, details.report, graph, evaluations, at, [*notes, *details.cautions])
+    notes = [] if found.listed is None else found.listed.describe()
+    sbom = _collect(view, claims, found.report, graph, evaluations, at, [*notes, *cautions])
     return write_bom(sbom) if form == "cyclonedx" else write_document(sbom)
 
 

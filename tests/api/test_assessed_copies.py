@@ -36,10 +36,10 @@ class AssessedLog(CopiedLog):
         self.publish()
         return run_cli("model", "assess", model, *(options or READ))
 
-    def report(self, model, *options):
+    def report(self, model, *options, read=READ):
         self.publish()
         asked = ("--policy-source", "a member", "--question", "May we use it?", "--model", model)
-        return run_cli("log", "report", *READ, *asked, *options, "--json")
+        return run_cli("log", "report", *read, *asked, *options, "--json")
 
 
 @pytest.fixture
@@ -160,7 +160,7 @@ def test_fresh_validators_do_not_make_up_for_silent_witnesses(log):
     then = int(log.signed_at) - 2 * DAY
     Path("site/witnessed/checkpoint").write_bytes(cosign(log.world.note, a=then, b=then).format())
     assert summarize(log.assess("model", *options)) == (3, "UNKNOWN")
-    assert log.report("model", "--policy", "witnessed", "--bundle", "report.zip").json["answer"]["state"] == "unknown"
+    assert log.report("model", "--bundle", "report.zip", read=options).json["answer"]["state"] == "unknown"
     assert run_cli("log", "report", "--replay", "report.zip", "--json").json["identical"]
 
 

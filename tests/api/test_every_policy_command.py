@@ -44,6 +44,7 @@ NO_VERDICT = [
     "log mirror sync new --log LOG",
     "log policy receipt-keys --log LOG",
     "log receipt INDEX --node unix:missing",
+    "log register register.db --log LOG",
     "log report --log LOG --question Why? --policy-source mail",
     f"log search sha256:{DIGEST} --log LOG",
     "log witness check --log LOG",

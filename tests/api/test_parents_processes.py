@@ -289,6 +289,7 @@ def test_the_withdrawal_of_a_component_reaches_a_pipeline(pins, named_by):
     (index,) = release(pins, "vae")
     save_pipeline(pins, '{"_name_or_path": "vae"}' if named_by == "configuration" else "{}")
     published = publish(pins, base={"folder": "vae", "log index": str(index)}.get(named_by))
+    wait_until_idle(pins.network)  # the other lab's node is asked below
     assert "baseModelRelation" not in describe(published)
     assert list_refusals(pins) == []
     predicted = withdraw(pins, "vae")
@@ -301,6 +302,7 @@ def test_whoever_releases_a_component_cannot_stop_a_pipeline_that_did_not_choose
     (index,) = release(pins, "vae")
     save_pipeline(pins)
     published = publish(pins)
+    wait_until_idle(pins.network)  # the other lab's node is asked below
     assert any(f"{OTHER} (log index {index})" in note for note in published.notes)
     assert [list(base["digest"]) for base in describe(published)["baseModel"]] == [[TENSORS]]
 

@@ -41,12 +41,13 @@ class MonitoredLog(PublisherLog):
         self.world.publish()
         write_mirror(self.world, self.site)
 
-    def arguments(self, log=None):
-        return ["monitor", "--log", log or self.site, "--policy", self.policy, "--state", self.state, *NEVER_STALE]
+    def arguments(self, log=None, age=NEVER_STALE):
+        return ["monitor", "--log", log or self.site, "--policy", self.policy, "--state", self.state, *age]
 
     def check(self, *options, log=None):
         """Run the monitor once, on what is published."""
-        status, output, errors = run_cli(*self.arguments(log), "--once", "--json", *options)
+        age = () if "--max-age" in options else NEVER_STALE
+        status, output, errors = run_cli(*self.arguments(log, age), "--once", "--json", *options)
         return Run(status, [json.loads(line) for line in output.splitlines()], errors)
 
     def monitor(self, *options):

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -16,30 +15,23 @@ from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import HEAD, Resource
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog_api.arguments import (
-    Ask,
-    NoteCollector,
-    OnProgress,
-)
 from glasslog_api.attest.logged_runs import find_logged_run
 from glasslog_api.attest.submission import NOT_SENT, refuse_contradictions
 from glasslog_api.publish.datasets import ReleaseDatasets
-from glasslog_api.publish.file_selection import FileSelection
-from glasslog_api.publish.other_models import NamedModel, OtherModelsFinder
+from glasslog_api.publish.other_models import OtherModelsFinder
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.parent_resolution import Parent, ParentResolver, describe_proved
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.provenance import OtherModels, Provenance, RecordedRun
 from glasslog_api.publish.release_lineage import ReleaseLineage, find_lineage
+from glasslog_api.publish.request import PublishRequest
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.publish.terms_check import list_terms_warnings, list_unasked_conflicts
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.model_layout import RECORDS_FOLDER, is_metadata
-from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
-from glasslog_artifacts.weights.model_files import Progress, list_entries
 from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
@@ -47,55 +39,8 @@ from glasslog_reader.lineage_rules_precheck import Problem, make_pending_entries
 from glasslog_reader.searching.log_entry import select
 from glasslog_reader.verdict_claims import VerdictStore
 
-if TYPE_CHECKING:
-    from glasslog_api.parts.fingerprints import Fingerprinter
-
 _LICENCE_RULES = ("licence-forbids", "licence-widened")
 _BASE_RULES = (*_LICENCE_RULES, "withdrawn-used")  # to leave the base uncited would hide these from the model's users
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PublishRequest:
-    """The checked arguments of ``publish`` that decide what is attested and sent."""
-
-    location: Location
-    files: FileSelection
-    name: str
-    version: str
-    license: str
-    description: str | None
-    results: Sequence[EvaluationResult]
-    harness: str | None
-    run: Sequence[Path] | bool | None
-    bases: Sequence[str]
-    base_publisher: str | None
-    adapters: Sequence[Path]
-    operation: str | None
-    data: Sequence[str]
-    named_models: Sequence[NamedModel]
-    fingerprint: bool
-    main: str | None
-    data_facts: dict[str, str]
-    dry_run: bool
-    as_is: bool
-    waivers: frozenset[str]
-    on_progress: OnProgress
-    on_note: NoteCollector
-    confirm: Ask | None
-    again: bool
-    fingerprinter: Fingerprinter | None = None  # set while the release is measured
-
-    @property
-    def names_lineage(self) -> bool:
-        """Whether the caller says where the model comes from."""
-        return self.run is not None or any((self.bases, self.base_publisher, self.adapters, self.operation, self.data))
-
-    def count_bytes(self, location: Location) -> Progress:
-        """Return the callback that reports the progress of reading a location."""
-        if location is self.location:
-            return count_steps(self.on_progress, READING_BYTES, self.files.size)
-        total = sum(entry.size or 0 for entry in list_entries(location, skip=is_metadata))
-        return count_steps(self.on_progress, READING_BYTES, total)
 
 
 @dataclass(frozen=True, slots=True)

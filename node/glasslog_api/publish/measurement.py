@@ -8,9 +8,9 @@ from dataclasses import replace
 from importlib.util import find_spec
 
 from glasslog.predicates.model import DEFAULT_READING
-from glasslog_api.publish.assembly import PublishRequest
 from glasslog_api.publish.main_weights import NO_MODEL, SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.own_entries import LoggedVersion
+from glasslog_api.publish.request import PublishRequest
 from glasslog_api.publish.weights_choice import rank_weights
 from glasslog_artifacts.files.file_listing import find_size
 from glasslog_artifacts.weights.attestation import measure_to_attest

@@ -24,6 +24,7 @@ from glasslog_api.publish.base_commit import choose_base_commit, find_unnamed_co
 from glasslog_api.publish.base_privacy import BasePrivacy
 from glasslog_api.publish.model_citation import find_proof
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.stage_discovery import cite_weights
 from glasslog_api.verify.search.proof_file import proof_name
 from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.hub.hub_addresses import HubPin
@@ -178,19 +179,3 @@ def describe_proved(parent: Parent, *, is_only: bool = False) -> str:
         f"{subject} is cited as attested by {model.author} at log index {model.index}. "
         "The proof file beside its weights names that release."
     )
-
-
-def cite_weights(location: Location, measured: ModelMeasurement) -> Resource:
-    """Return how attestations cite a base model. A local path is private, so only its content root is given.
-
-    Raises:
-        OperatingError: WEIGHTS-07 it has no content root.
-    """
-    root = measured.content_root
-    if root is None:
-        cause = f": {measured.no_root}" if measured.no_root else ""
-        step = "give --base the id or log index of the base's model attestation, or weights that have tensors"
-        refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}", step)
-    if location.pin is not None:
-        return cite_hub_base(location, location.pin, root)
-    return Resource(digest={TENSORS: root})

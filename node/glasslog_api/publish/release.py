@@ -28,7 +28,7 @@ from glasslog_api.arguments import (
     translate_errors,
 )
 from glasslog_api.attest.origin_request import check_operation
-from glasslog_api.publish.assembly import PublishRequest, assemble
+from glasslog_api.publish.assembly import assemble
 from glasslog_api.publish.confirmation import confirm_warnings, note_unconfirmed
 from glasslog_api.publish.datasets import ReleaseDatasets, list_given
 from glasslog_api.publish.destinations.base import Destination
@@ -43,6 +43,7 @@ from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.project_file import Project
 from glasslog_api.publish.proof_output import ProofOutput, choose_proof_output, write_proof
 from glasslog_api.publish.release_facts import read_facts
+from glasslog_api.publish.request import PublishRequest
 from glasslog_api.publish.submission import (
     TIMEOUT_SECONDS,
     LogSession,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.field_types import TENSORS, Resource
@@ -17,11 +16,9 @@ from glasslog_api.publish.parents import collect_parents
 from glasslog_api.publish.pipeline_components import list_components
 from glasslog_api.publish.plan import ReleasePlan
 from glasslog_api.publish.provenance import Provenance
+from glasslog_api.publish.request import PublishRequest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
-
-if TYPE_CHECKING:
-    from glasslog_api.publish.assembly import PublishRequest
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
 from glasslog_api.arguments import OnNote
-from glasslog_api.publish.parent_resolution import cite_weights
+from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.provenance import Checkpoint, OtherModels, RecordedRun
 from glasslog_api.publish.recorded_inputs import cite_datasets, read_run_models
 from glasslog_artifacts.files.locations import Location
@@ -264,3 +264,19 @@ def _read_run(run: Run, inputs: RunInputs, base: Location | None, *, is_source: 
 def cite_base(weights: Weights) -> Resource:
     """Return how attestations cite a base model. A local path is private, so only its content root is given."""
     return cite_weights(weights.location, weights.measured)
+
+
+def cite_weights(location: Location, measured: ModelMeasurement) -> Resource:
+    """Return how attestations cite a base model. A local path is private, so only its content root is given.
+
+    Raises:
+        OperatingError: WEIGHTS-07 it has no content root.
+    """
+    root = measured.content_root
+    if root is None:
+        cause = f": {measured.no_root}" if measured.no_root else ""
+        step = "give --base the id or log index of the base's model attestation, or weights that have tensors"
+        refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}", step)
+    if location.pin is not None:
+        return cite_hub_base(location, location.pin, root)
+    return Resource(digest={TENSORS: root})

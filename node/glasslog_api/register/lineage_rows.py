@@ -30,7 +30,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_api.register.tables import UNKNOWN, AncestryRow, EdgeRow
 
 BASES = ("declared", "recorded", "replayed")
-"""What supports an edge, weakest first."""
+"""The kinds of support for an edge, weakest first."""
 _KINDS: dict[type, str] = {Model: "model", Dataset: "dataset", TrainingRun: "run"}
 
 

@@ -32,6 +32,12 @@ ASKED = (
 )
 
 
+def ask(option: str, value: str) -> tuple[str, ...]:
+    """Return `ASKED` with another value of one option."""
+    place = ASKED.index(option) + 1
+    return (*ASKED[:place], value, *ASKED[place + 1 :])
+
+
 def glasslog(folder: Path, *arguments: str) -> Outcome:
     return run_cli("log", "report", *arguments, cwd=folder)
 
@@ -246,12 +252,12 @@ def test_other_software_says_so(folder: Path, tmp_path: Path) -> None:
     [
         (("--log", "log"), "REPORT-01"),
         ((*ASKED,), "REPORT-01"),
-        (("--log", "log", *ASKED, "--model", "xyz"), "FILE-01"),
-        (("--log", "log", *ASKED, "--model", "reply.txt"), "FIND-03"),
-        (("--log", "log", *ASKED, "--question", "x" * 30_000), "REPORT-01"),
+        (("--log", "log", *ask("--model", "xyz")), "FILE-01"),
+        (("--log", "log", *ask("--model", "reply.txt")), "FIND-03"),
+        (("--log", "log", *ask("--question", "x" * 30_000)), "REPORT-01"),
         (("--log", "log", *ASKED, "--reply", "log/checkpoint-none"), "FILE-01"),
-        (("--log", "log", *ASKED, "--policy", "reply.txt"), "POLICY-"),
-        (("--log", "log", *ASKED, "--policy", "none"), "FILE-01"),
+        (("--log", "log", *ask("--policy", "reply.txt")), "POLICY-"),
+        (("--log", "log", *ask("--policy", "none")), "FILE-01"),
         (("--log", "log", *ASKED, "--format", "json", "-o", "none/r.json"), "FILE-08"),
         (("--log", "log", *ASKED, "--bundle", "none/b.zip"), "FILE-08"),
         (("--log", "log", *ASKED, "--format", "html", "-o", "r.pdf"), "REPORT-01"),

@@ -8,11 +8,11 @@ from pathlib import Path
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, ModelProof
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog_api.arguments import OnNote, OnProgress, StrPath
-from glasslog_api.publish.assembly import PublishRequest
 from glasslog_api.publish.destinations.base import Destination, ReleaseCopy
 from glasslog_api.publish.destinations.bucket import BucketDestination
 from glasslog_api.publish.destinations.folder import FolderDestination
 from glasslog_api.publish.destinations.hub import HubDestination
+from glasslog_api.publish.request import PublishRequest
 from glasslog_api.verify.files.file_comparison import compare
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.search.proof_file import proof_name

@@ -1,4 +1,4 @@
-"""What an SBOM says, whichever its format. Both writers read this, and know nothing about the log."""
+"""The contents of an SBOM in either format. Both writers read them, and know nothing about the log."""
 
 from __future__ import annotations
 
