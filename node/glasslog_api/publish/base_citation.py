@@ -25,8 +25,6 @@ from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import quote
 from glasslog_reader.lookup import Lookup
 from glasslog_reader.searching.indexed_claims import open_author_claims, open_claims
 from glasslog_reader.searching.log_entry import Entry
@@ -63,7 +61,7 @@ def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
         OperatingError: PUBLISH-01, it is of another type or no longer counts; CLIENT-03, there is no log;
             ATTEST-06, several authors have logged the id.
     """
-    lookup = _require_log(own)
+    lookup = require_log(own)
     if is_log_index(word):
         entry = lookup.entry(int(word)) if int(word) < lookup.size else None
     else:
@@ -85,7 +83,7 @@ def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
 
 def _find_definite(identifier: bytes, own: OwnEntries) -> Entry | None:
     """Return the user's own entry of an id, or else its only author's. Any of several may be a copy (V17)."""
-    lookup = _require_log(own)
+    lookup = require_log(own)
     for entry in own.find([identifier]):
         if entry.id == identifier:
             return entry
@@ -126,24 +124,6 @@ def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | No
         fact = f"the files of the base {location} are not those of {released.title}, which its proof file names"
         refuse("PUBLISH-07", fact, "download the base again, or give --base the log index of its model attestation")
     return released.model
-
-
-def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) -> Claim[Model]:
-    """Return an author's first attestation of the base that still counts, so that a rerun cites the same one.
-
-    Raises:
-        OperatingError: PUBLISH-01, the model has no base, or the author has not attested it.
-    """
-    root = digest_of(provenance.base_reference, TENSORS)
-    if root is None:
-        refuse("PUBLISH-01", "--base-publisher is given, but the model has no known base", "add --base")
-    claims = open_author_claims(_require_log(own), author).effective()
-    for model in claims.of(Model, TENSORS, root):
-        if root in model.identities(TENSORS):
-            return model
-    search = format_command("log", "search", root.hex(), log=_require_log(own).source.label)
-    step = f"see who has with `{search}`, or leave out --base-publisher"
-    raise OperatingError("PUBLISH-01", f"{quote(author)} has not attested the base model", step)
 
 
 def read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
@@ -195,5 +175,6 @@ def describe_citation(provenance: Provenance, base: Claim[Model]) -> str:
     return note if is_known else f"{note} Without its tensors, the derivation is published as self-reported."
 
 
-def _require_log(own: OwnEntries) -> Lookup:
+def require_log(own: OwnEntries) -> Lookup:
+    """Return the log, or raise OperatingError CLIENT-03 if the command has none."""
     return own.lookup or refuse("CLIENT-03", "the base's attestation cannot be looked up without a node", "add --node")

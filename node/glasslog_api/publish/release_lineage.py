@@ -10,7 +10,8 @@ from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import EXPORT_FORMATS, Model
 from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.parts import runs
-from glasslog_api.publish.base_citation import check_base, describe_citation, find_attested_base, find_base_by_author
+from glasslog_api.publish.base_citation import check_base, describe_citation, find_attested_base, require_log
+from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.parent_resolution import Parent, ParentResolver, Role
 from glasslog_api.publish.parents import collect_parents
 from glasslog_api.publish.pipeline_components import list_components
@@ -19,6 +20,9 @@ from glasslog_api.publish.provenance import Provenance
 from glasslog_api.publish.request import PublishRequest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import quote
+from glasslog_reader.searching.indexed_claims import open_author_claims
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +148,7 @@ def _trace(
     if request.base_publisher is not None:
         if attested is not None:
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
-        attested = find_base_by_author(provenance, request.base_publisher, plan.own)
+        attested = _find_base_by_author(provenance, request.base_publisher, plan.own)
     if attested is not None:
         provenance = _choose_stage(provenance, attested, plan.measured.format)
 
@@ -159,6 +163,24 @@ def _trace(
     reference = resolver.cite(reference, attested, names_author=not is_id(word or ""))
     request.on_note(describe_citation(provenance, attested))
     return provenance, Parent(reference, location, name=attested.predicate.name)
+
+
+def _find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) -> Claim[Model]:
+    """Return an author's first attestation of the base that still counts, so that a rerun cites the same one.
+
+    Raises:
+        OperatingError: PUBLISH-01, the model has no base, or the author has not attested it.
+    """
+    root = digest_of(provenance.base_reference, TENSORS)
+    if root is None:
+        refuse("PUBLISH-01", "--base-publisher is given, but the model has no known base", "add --base")
+    claims = open_author_claims(require_log(own), author).effective()
+    for model in claims.of(Model, TENSORS, root):
+        if root in model.identities(TENSORS):
+            return model
+    search = format_command("log", "search", root.hex(), log=require_log(own).source.label)
+    step = f"see who has with `{search}`, or leave out --base-publisher"
+    raise OperatingError("PUBLISH-01", f"{quote(author)} has not attested the base model", step)
 
 
 def _choose_stage(provenance: Provenance, base: Claim[Model], model_format: str) -> Provenance:
