@@ -187,17 +187,6 @@ def list_withdrawals(
     ``local`` is a download of it. A withdrawn variant that is not there does not affect the others.
     """
     own = claims.by(work.author).logged  # nobody can withdraw what another author attested
-    if local is NO_DOWNLOAD:
-        return list(_recall_withdrawals(own, work))
-    return _find_withdrawals(own, work, local)
-
-
-@cached
-def _recall_withdrawals(own: Claims, work: Claim[Predicate]) -> Sequence[Claim[Withdrawal]]:
-    return _find_withdrawals(own, work, NO_DOWNLOAD)
-
-
-def _find_withdrawals(own: Claims, work: Claim[Predicate], local: LocalFiles) -> list[Claim[Withdrawal]]:
     found = own.withdrawing(work)
     if isinstance(work.predicate, Model | Pin):
         causes = list_causes(own, identify_weights(cast("Contents", work), local))
