@@ -7,13 +7,13 @@ of several references came first, so this module follows every one of them.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
 from typing import cast
 
-from glasslog.claims.index.attestation_index import Claims, cached
+from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import (
     ALGORITHMS,
@@ -126,7 +126,7 @@ def list_links(
         if visit in followed:
             continue
         followed.add(visit)
-        for link, source_view in _recall_inputs(view, target.kind, target.digest, target.is_cited, target is start):
+        for link, source_view in _list_inputs(target, view, is_start=target is start):
             source = link.source
             author = source.attestations[0].author if source.attestations else None
             if (source.kind, source.digest, author) != (kind, digest, own.author):
@@ -144,18 +144,6 @@ def group_cited(parts: Iterable[Part]) -> dict[tuple[bytes, str], list[Claim[_Wo
         for attestation in part.attestations if part.is_cited else ():
             sources.setdefault((part.digest, attestation.author), {})[attestation.index] = attestation
     return {source: [by_index[index] for index in sorted(by_index)] for source, by_index in sources.items()}
-
-
-@cached
-def _recall_inputs(
-    view: Claims,
-    kind: type[_Work],
-    digest: bytes,
-    is_cited: bool,
-    is_start: bool,
-) -> Sequence[tuple[Link, Claims | None]]:
-    """Return ``_list_inputs``, which one answer needs many times, and which all descendants of a part share."""
-    return list(_list_inputs(Part(kind, digest, (), is_cited), view, is_start=is_start))
 
 
 def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tuple[Link, Claims | None]]:
