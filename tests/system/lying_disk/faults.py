@@ -1,15 +1,30 @@
-"""The ways in which a disk lies: flipped bits, zeroed, stale and misplaced pages, and truncation."""
+"""The ways in which a disk lies: flipped bits, wrong pages, and truncated, deleted or replaced files."""
 
 import os
+import shutil
 from pathlib import Path
 
 import lmdb
 import numpy as np
 
 PAGE = 4096
-KINDS = {"flip": 8, "zeroed page": 3, "stale page": 3, "misplaced page": 3, "truncation": 2}
+EVERYTHING = "everything deleted"
+KINDS = {
+    "flip": 8,
+    "zeroed page": 3,
+    "stale page": 3,
+    "misplaced page": 3,
+    "truncation": 3,
+    "emptied": 2,
+    "deleted": 3,
+    "replaced": 2,
+    EVERYTHING: 2,
+}
+OF_WHOLE_FILES = ("emptied", "deleted", "replaced")
 FILES = {
     "data/data.mdb": 30,
+    "data.spool/queue": 5,
+    "data.spool/keys": 2,
     "data.index/data.mdb": 4,
     "data.publishers/data.mdb": 1,
     "data.site/index/**/*": 2,
@@ -34,6 +49,8 @@ def cut_page(data, number):
 
 def damage(rng, path, kind, earlier):
     """Damage a file in place, and return where. ``earlier`` is its content before the latest writes."""
+    if kind in OF_WHOLE_FILES:
+        return damage_whole_file(path, kind, earlier)
     data = path.read_bytes()
     pages = range(-(-len(data) // PAGE))
     changed = [number for number in pages if cut_page(data, number) != cut_page(earlier, number)]
@@ -56,6 +73,27 @@ def damage(rng, path, kind, earlier):
     }
     write_at(path, number * PAGE, sources[kind].ljust(len(page), b"\0")[: len(page)])
     return f"at page {number}"
+
+
+def damage_whole_file(path, kind, earlier):
+    if kind == "emptied":
+        os.truncate(path, 0)
+    elif kind == "deleted":
+        path.unlink()
+    else:
+        older = path.with_name("older")
+        older.write_bytes(earlier)
+        older.replace(path)
+    return "as a whole"
+
+
+def delete_everything(data):
+    """Delete a stopped node's store, and all that it keeps beside it."""
+    for path in data.parent.glob(f"{data.name}*"):
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
 
 
 def write_at(path, offset, data):

@@ -30,7 +30,7 @@ def test_a_truncated_store_is_replaced_after_every_validator_has_rotated_its_key
         os.truncate(network.data(victim) / "data.mdb", 2 * PAGE)
         network.start(victim)
         network.wait_for_epoch(epoch)
-        assert any("has forgotten its submissions" in line for line in network.read_log(victim))
+        assert any("fetches the log again" in line for line in network.read_log(victim))
 
         network.stop(network.validators[0])  # from here on, every height needs the victim's vote
         network.log_entries(victim, "again", 1)

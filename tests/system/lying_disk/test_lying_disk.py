@@ -16,7 +16,8 @@ from system.lying_disk.network import run_network
 
 pytestmark = pytest.mark.fork_server
 
-SEEDS = [2, 6, 9]  # a truncation and a misplaced page after a kill, and a zeroed page under the running node
+# Everything deleted; the store deleted after a kill; a running node's store with a stale page, emptied, or replaced.
+SEEDS = [2, 6, 9, 26, 46]
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +51,7 @@ def count_rebuilds(network, name):
     return (network.status(name).get("scrub") or {}).get("rebuilds", -1)
 
 
-@pytest.mark.unit(cases=["6", "9"])
+@pytest.mark.unit(cases=["2", "6"])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_fault_causes_nothing_wrong_and_is_repaired(network, seed):
     trial.run_trial(network, seed)

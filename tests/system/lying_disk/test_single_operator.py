@@ -1,17 +1,24 @@
 """A single operator has no peers, so its node repairs itself from a mirror, and never signs a fork."""
 
+import json
+import shutil
 import signal
+from contextlib import contextmanager
 from pathlib import Path
 
+import httpx2
 import pytest
 
 from glasslog_host.files.last_checkpoint import locate_last_checkpoint, read_last_size
+from glasslog_host.keys.key_files import Purpose, key_path, read_token
 from glasslog_node.config import load_config
 from glasslog_store import schema
+from support.consortium import LOAD_TYPE
 from support.single_operator import init_log
 from support.waiting import PATIENCE, wait_until
 from support.web_server import serve_folder
 from system.lying_disk.faults import flip_text, flip_value, write_at
+from system.lying_disk.network import make_statement
 
 pytestmark = pytest.mark.fork_server
 
@@ -65,31 +72,74 @@ def test_an_entry_that_no_copy_has_is_named_as_the_cause_and_a_withdrawal_stays_
     data = load_config(log.config).data
     publish(log, "first-model")
     publish(log, "second-model")
-    release = max(entry["index"] for entry in log.run_json("log", "list", "--type", "release")["entries"])
     wait_until(lambda: not log.list_nodes())
     flip_text(data / "data.mdb", b"first-model")
     with log.start("node", "run", "--node", log.config) as node:
         try:
             log.run("node", "status", "--wait", "--node", log.config)
             assert "DISK-03" in fail(log, "node", "check", "--scrub", "--node", log.config)
-            assert "damaged-disk.md" in fail(log, "withdraw", "second-model@1", "--reason", "safety", "--yes")
-            log.run(
-                "attest",
-                "withdrawal",
-                "--about",
-                release,
-                "--reason",
-                "safety",
-                "--since",
-                "2027-01-01",
-                "--wait",
-                "--node",
-                log.config,
-            )
+            assert "damaged entries" in fail(log, "withdraw", "first-model@1", "--reason", "safety", "--yes")
+            withdrawn = log.run("withdraw", "second-model@1", "--reason", "safety", "--yes")
+            assert "Withdrew second-model@1" in withdrawn
+            assert "once the log is repaired" in withdrawn
         finally:
             node.send_signal(signal.SIGTERM)
             node.communicate(timeout=PATIENCE)
     assert "DISK-03" in fail(log, "node", "check", "--node", log.config)
+    assert "Already withdrew" in log.run("withdraw", "second-model@1", "--reason", "safety", "--yes")  # from the folder
+
+
+@pytest.mark.parametrize("lost", ["data/data.mdb", "data", "data.mark", "data.spool", "data/lock.mdb"])
+def test_a_file_that_is_deleted_under_the_node_is_put_back(tmp_path, lost):
+    log = init_log(tmp_path)
+    path = log.folder / lost
+    with running_node(log):
+        log.run("log", "submit", write_statement(log, "before"), "--key", "before", "--wait")
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+        log.run("log", "submit", write_statement(log, "after"), "--key", "after", "--wait")
+        wait_until(path.exists)
+    for key in ("before", "after"):
+        assert log.run_json("log", "submit", write_statement(log, key), "--key", key, "--wait")["repeated"]
+    assert len(log.run_json("log", "list", "--type", LOAD_TYPE)["entries"]) == 2
+    wait_until(lambda: not log.list_nodes())
+    log.run("audit", "--log", log.folder / "data", "--policy", log.policy, "--log-only")
+
+
+def test_a_node_without_one_of_its_keys_acknowledges_nothing_until_it_is_back(tmp_path):
+    log = init_log(tmp_path)
+    key = key_path(log.folder / "keys", Purpose.AUTHOR)
+    with running_node(log):
+        key.rename(tmp_path / "away")
+        wait_until(lambda: "DISK-07" in log.start("node", "status", "--node", log.config).communicate()[0])
+        headers = {"authorization": f"Bearer {read_token(log.folder / 'token')}"}
+        url = f"http://{load_config(log.config).http.bind}/v1/submissions"
+        refused = httpx2.post(url, json=make_statement("refused"), headers=headers, trust_env=False)
+        assert (refused.status_code, refused.json()["code"]) == (503, "DISK-07")
+        assert key.name in refused.json()["fact"]
+        (tmp_path / "away").rename(key)
+        log.run("node", "status", "--wait", "--node", log.config)
+        log.run("log", "submit", write_statement(log, "after"), "--wait")
+
+
+@contextmanager
+def running_node(log):
+    with log.start("node", "run", "--node", log.config) as node:
+        try:
+            log.run("node", "status", "--wait", "--node", log.config)
+            yield
+        finally:
+            node.send_signal(signal.SIGTERM)
+            output, _ = node.communicate(timeout=PATIENCE)
+    assert node.returncode == 0, output
+
+
+def write_statement(log, name):
+    path = log.top / f"{name}.json"
+    path.write_text(json.dumps(make_statement(name)))
+    return path
 
 
 def fail(log, *words):

@@ -7,6 +7,7 @@ import shutil
 import signal
 import time
 from collections import Counter
+from functools import partial
 
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
@@ -20,7 +21,7 @@ from system.lying_disk.network import BrokenPromiseError, require
 
 MOMENTS = {"running": 5, "stopped": 3, "killed": 2}
 IDLE_RECOVERY_SECONDS = 10
-QUEUED = 5  # entries that the victim acknowledges just before the fault
+QUEUED = 5  # entries of each submission that the victim acknowledges before the fault
 
 
 def fill(network, entries):
@@ -38,17 +39,26 @@ def run_trial(network, seed):
     rng = random.Random(seed)
     healthy, victim = network.validators[0], network.validators[-1]
     kind, moment = faults.choose(rng, faults.KINDS), faults.choose(rng, MOMENTS)
+    is_total = kind == faults.EVERYTHING
+    if is_total:
+        moment = "killed"
     path = faults.choose_file(rng, network.data(victim).parent)
     outcome = {"seed": seed, "file": str(path.relative_to(network.data(victim).parent)), "kind": kind, "moment": moment}
     earlier = path.read_bytes()
     try:
-        network.log_entries(healthy, f"before{seed}", rng.randrange(1, 20))
-        network.wait(lambda: network.post(victim, f"queued{seed}", QUEUED), "the victim acknowledges entries")
-        time.sleep(rng.random() * 0.2)
+        # Their sender repeats the first two keys after the fault, and trusts the acknowledgement of the last.
+        logged, repeated, trusted = (f"{name}{seed}" for name in ("logged", "repeated", "trusted"))
+        network.log_entries(victim, logged, QUEUED)
+        network.post(healthy, f"before{seed}", rng.randrange(1, 20))
+        for key in (repeated, trusted):
+            network.wait(partial(network.post, victim, key, QUEUED), "the victim acknowledges entries")
+        time.sleep(rng.choice([0, rng.random() * 0.2]))
         if moment != "running":
             network.stop(victim, signal.SIGTERM if moment == "stopped" else signal.SIGKILL)
         intact = None
-        if path.exists():  # the indexer may have replaced it
+        if is_total:
+            faults.delete_everything(network.data(victim))
+        elif path.exists():  # the indexer may have replaced it
             intact = path.read_bytes()
             outcome["where"] = faults.damage(rng, path, kind, earlier)
         if rng.random() < 0.25:
@@ -56,12 +66,15 @@ def run_trial(network, seed):
         if moment != "running":
             network.start(victim)
         network.wait(lambda: network.get(victim, "/health"), "the victim answers")
+        for key in (logged, repeated):
+            network.post(victim, key, QUEUED)  # it may refuse them for now
         check_served(network, victim, healthy, must_serve=False)
         check_index_file(network, victim, path, intact)
         network.log_entries(healthy, f"during{seed}", 1)  # the victim writes to its damaged store
 
         wait_until_whole(network, victim)
-        network.log_entries(victim, f"after{seed}", 1)
+        for key in (logged, repeated, f"after{seed}"):
+            network.log_entries(victim, key, QUEUED)
         log = check_served(network, victim, healthy, must_serve=True)
         lines = "\n".join(network.require_no_accusation())
         outcome |= {
@@ -69,11 +82,12 @@ def run_trial(network, seed):
             "started_over": '"kept_state": false' in lines,
             "lost": "state was lost" in lines or "TWIN-02" in lines,
             "signal": "after a fatal signal" in lines,
-            "noticed": bool(re.search("found damage|repaired damage|rebuilding", lines)),
+            "noticed": bool(re.search("found damage|repaired damage|rebuilding|DISK-06", lines)),
         }
-        # Only a store that has lost whole commits can have lost the record of a submission.
-        may_be_forgotten = outcome["lost"] and path.parent == network.data(victim)
-        outcome["forgotten"] = check_acknowledged(network, victim, f"queued{seed}", log, may_be_forgotten)
+        for key in (logged, repeated):
+            check_acknowledged(network, victim, key, log, may_be_forgotten=False)
+        outcome["forgotten"] = check_acknowledged(network, victim, trusted, log, may_be_forgotten=is_total)
+        check_files_exist(network, victim)
         audit(network, network.data(victim))
     except BrokenPromiseError as error:
         raise BrokenPromiseError(f"{outcome}: {error}") from None
@@ -144,18 +158,28 @@ def check_index_file(network, name, path, intact):
         require(served in (intact, None), f"{name} served a wrong {path.name}")
 
 
-def check_acknowledged(network, name, key, log, may_be_forgotten):
-    """Require each acknowledged entry once in the log, unless it is rejected. Return whether the node forgot them."""
+def check_acknowledged(network, name, key, log, *, may_be_forgotten):
+    """Require each acknowledged entry once in the log, and its key to be known. Return whether the node forgot it.
+
+    Only a node that has lost everything may forget a key, and it must then say so.
+    """
     counts = Counter(re.findall(rb"%s-(\d+) score 41" % key.encode(), log))
     require(set(counts.values()) <= {1}, f"entries of {key} are logged twice")
-    if len(counts) == QUEUED:
-        return False
     progress = network.request(name, f"/v1/submissions/{key}")
     if may_be_forgotten and progress.status_code == 404:
+        require("lost" in progress.json()["fact"], f"the answer for {key} does not mention a loss: {progress.text}")
+        require(any("SUBMIT-15" in why for why in network.status(name)["why"]), "the status does not mention the loss")
         return True
-    is_rejected = progress.json().get("rejected")
-    require(is_rejected, f"{len(counts)} entries of {key} are logged, and none is rejected: {progress.text}")
+    require(progress.status_code == 200, f"{name} has forgotten {key}: {progress.text}")
+    require(len(counts) == QUEUED, f"{len(counts)} entries of {key} are logged: {progress.text}")
     return False
+
+
+def check_files_exist(network, name):
+    """Require the files without which the next fault, or the next start, would lose something."""
+    folder = network.data(name).parent
+    for file in ("data/data.mdb", "data.mark", "data.spool/queue", "data.spool/keys"):
+        network.wait((folder / file).exists, f"{file} is there again")
 
 
 def audit(network, store):
