@@ -102,6 +102,7 @@ _STATUS = NodeStatus(
     validators_spare=1,
     catch_up=CatchUpStatus(1, 1, 1),
     rejected_ms=1,
+    submissions_lost_ms=1,
     scrub=ScrubStatus(is_running=False, ended_ms=1, due_ms=1, damage_found=0, unrepaired=0, rebuilds=0),
 )
 

@@ -236,7 +236,7 @@ def _describe_dependents(result: WithdrawResult, *, is_own_release: bool) -> Ite
     if result.reason not in NOT_FOR_CAUSE and {each.is_pinned for each in result.dependents} == {True, False}:
         yield _row("note", "a pin of a released model is stopped only for readers who also name its publisher")
     if not result.has_all_dependents:
-        yield _row("used by", "possibly others: the search reached its limit")
+        yield _row("used by", "possibly others: the search was incomplete")
     elif not result.dependents:
         yield _row("used by", "no model in the log" if result.datasets else "no other model in the log")
 

@@ -161,6 +161,7 @@ class LogView(ExitStack):
         genesis_hash: bytes | None = None,
         needs_witnesses: bool = True,
         earlier: Lookup | None = None,
+        skipped: set[int] | None = None,
     ) -> Lookup:
         """Open the newest checkpoint for searching.
 
@@ -173,6 +174,7 @@ class LogView(ExitStack):
             genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
             needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or find objections.
             earlier: A lookup of an older checkpoint, which may be closed. What it has read is not downloaded again.
+            skipped: Only to plan a withdrawal: read around a node's damaged entries, and add their log indices here.
 
         Raises:
             OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
@@ -189,7 +191,7 @@ class LogView(ExitStack):
             trusted = None if root is None else root.witnesses or root.epochs[0].policy
             opened = open_newest(stack, self.target, self._source, trusted, at_least=at_least, wait=wait)
             opened[0].require_policys_keys(trusted)
-            lookup = Lookup(*opened, policy=policy, trust_root=root or genesis_hash, earlier=earlier)
+            lookup = Lookup(*opened, policy=policy, trust_root=root or genesis_hash, earlier=earlier, skipped=skipped)
             self.enter_context(stack.pop_all())
         return lookup
 
@@ -336,6 +338,7 @@ class _LookupOptions(TypedDict, total=False):
     genesis_hash: bytes | None
     needs_witnesses: bool
     earlier: Lookup | None
+    skipped: set[int] | None
 
 
 @contextmanager

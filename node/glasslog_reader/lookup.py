@@ -70,6 +70,7 @@ class Lookup:
     Every result is complete for that checkpoint and proved against it, and each entry in it is signed by its author.
     Otherwise an ``OperatingError`` is raised.
     The exceptions add a sentence to ``omitted``: a search across all publishers (PB15), and ``limit_to`` (J24).
+    With ``skipped``, a result also lacks the damaged entries that are added to that set; see ``ProvedLog``.
 
     Attributes:
         size: The checkpoint's number of entries.
@@ -91,12 +92,13 @@ class Lookup:
         policy: Path | None,
         trust_root: TrustedLog | bytes | None,
         earlier: Lookup | None,
+        skipped: set[int] | None = None,
     ) -> None:
         """Verify the checkpoint from ``trust_root``: the contents of ``policy``, or else a genesis hash."""
         self.source, self.witnessed = witnessed.source, witnessed
         self.omitted: list[str] = []
         self._connections = connections
-        self._log = ProvedLog(self.source)
+        self._log = ProvedLog(self.source, skipped=skipped)
         if earlier is not None:
             self._log.reuse(earlier._log)  # noqa: SLF001  another object of this class
         self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin

@@ -21,6 +21,7 @@ from glasslog.consensus.effects import CosignIntent, Record, StateRecovered
 from glasslog.consensus.wire import decode_proposal
 from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import sync_folder
 from glasslog_host.files.locks import hold_lock
@@ -49,7 +50,7 @@ from glasslog_store.lmdb_environment import (
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.row_verification import verify_own_rows
 from glasslog_store.scrub import require_intact_log
-from glasslog_store.spool import read_counters, read_own_chain
+from glasslog_store.spool import AdoptTip, read_counters, read_own_chain
 from glasslog_store.store import Store, write_genesis
 
 _META_COPIED = (
@@ -286,7 +287,7 @@ class StagedCopy:
     waiting: int
     left_out: int
 
-    def mark_complete(self, cosigned: CosignIntent | None = None) -> None:
+    def mark_complete(self, author: str, cosigned: CosignIntent | None = None) -> None:
         """Declare that the node has signed nothing beyond this copy, so that it starts without a recovery (S17).
 
         This advances the rollback guard. The node cosigns no earlier time than that of ``cosigned``.
@@ -299,7 +300,12 @@ class StagedCopy:
             is_newer = cosigned is not None and (
                 own is None or (own.size <= cosigned.size and own.time < cosigned.time)
             )
-            store.commit([StateRecovered(0), *([cosigned] if cosigned is not None and is_newer else [])])
+            # The spool comes from its journal, and may know blocks that this copy lacks (S29).
+            tip = store.tip(author) or Tip(0, store.genesis_hash, 0)
+            records: list[Record | AdoptTip] = [AdoptTip(author, tip), StateRecovered(0)]
+            if cosigned is not None and is_newer:
+                records.append(cosigned)
+            store.commit(records)
 
     def put_in_place(self) -> None:
         """Install the copy as the node's store.

@@ -50,7 +50,7 @@ from glasslog_store import epoch_history, schema, spool
 from glasslog_store.budget_rows import put_budgets, read_budgets
 from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_store.own_rows import delete_current
-from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord
+from glasslog_store.spool import AdoptTip, CloseBlock, SkipLogged, SpoolRecord
 
 _WROTE_BODY = b"\1"
 _FOUND_BODY = b"\0"
@@ -68,6 +68,8 @@ def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None: 
             spool.close_block(txn, db, record)
         case AdoptTip():
             spool.adopt_tip(txn, db, record)
+        case SkipLogged():
+            spool.skip_logged(txn, db, record)
         case HeldBlock():
             _save_pending_block(txn, db, record)
         case DroppedBlocks():
@@ -91,6 +93,7 @@ def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None: 
         case StateLost(epoch, view):
             reason = f"TWIN-02 its key voted in view {view} of epoch {epoch}, and the store does not have that vote"
             txn.put(schema.META_LOST, reason.encode(), db=db.meta)
+            spool.note_loss(txn, db)  # the journal was rolled back with the store
         case StateRecovered(view):
             txn.delete(schema.META_LOST, db=db.meta)
             txn.put(schema.META_CLOSED, schema.u64(view), db=db.meta)
@@ -207,7 +210,7 @@ def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
     )
     for database in (db.votes, db.proposals):
         _delete_up_to(txn, database, schema.view_key(proposal.epoch, schema.VIEW_MAX))
-    spool.requeue_unfinalized(txn, db)
+    spool.follow_epochs(txn, db)
 
 
 def _keep_handover(txn: WriteTxn, db: Databases, record: HandoverNote) -> None:

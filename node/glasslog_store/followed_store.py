@@ -8,16 +8,13 @@ from pathlib import Path
 from threading import RLock
 
 from glasslog_store.lmdb_environment import DATA_FILE
+from glasslog_store.open_files import identify_file
 from glasslog_store.store import Store
 
 
 def identify_data_file(data: Path) -> tuple[int, int] | None:
     """Return what changes when a store's file is replaced; None if it has none. Call this before opening the store."""
-    try:
-        status = (data / DATA_FILE).stat()
-    except OSError:
-        return None
-    return status.st_dev, status.st_ino
+    return identify_file(data / DATA_FILE)
 
 
 class FollowedStore:

@@ -18,8 +18,10 @@ import lmdb
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store import schema
 from glasslog_store.lmdb_environment import PAGE_DAMAGE, Environment, WriteTxn, free_bytes
-from glasslog_store.own_rows import CheckedWrite
 from glasslog_store.rollback_guard import GuardFile
+from glasslog_store.spool_journal import SpoolJournal
+from glasslog_store.spool_recovery import compact_journal
+from glasslog_store.spool_rows import RecordingWrite, has_new_items
 
 type Job = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
 
@@ -33,6 +35,7 @@ class Writer:
     def __init__(self, environment: Environment, mark: GuardFile | None) -> None:
         self._environment = environment
         self._mark = mark
+        self.journal: SpoolJournal | None = None  # set before the first job that may change the spool
         self._queue: SimpleQueue[Job | None] = SimpleQueue()
         self._failure: StoreError | None = None
         self._closed = False
@@ -133,11 +136,13 @@ class Writer:
         return error
 
     def _write(self, jobs: list[Job]) -> list[tuple[Future[Any], Any]]:
-        """Commit the jobs in one transaction, then write the rollback guard (S4); return their results."""
+        """Write the journal, commit the jobs in one transaction, then write the guard (S4); return their results."""
         done: list[tuple[Future[Any], Any]] = []
         meta = self._environment.db.meta
+        if self.journal is not None:
+            compact_journal(self._environment, self.journal)
         with self._environment.env.begin(write=True) as plain:
-            checked = CheckedWrite(plain, self._environment)
+            checked = RecordingWrite(plain, self._environment)
             txn = cast("WriteTxn", checked)
             for work, future in jobs:
                 try:
@@ -148,6 +153,11 @@ class Writer:
             txn.put(schema.META_GENERATION, schema.u64(generation), db=meta)
             lost = txn.get(schema.META_LOST, db=meta) is not None
             checked.finish()
+            if self.journal is not None:
+                changes = checked.list_changes()
+                self.journal.append(generation, changes)
+                if has_new_items(changes):  # any other frame can be lost, because the log shows what it has (S30)
+                    self.journal.sync()
         if self._mark is not None and not lost:  # a store with lost state must not advance its guard (S7)
             self._mark.write(generation)
         return done

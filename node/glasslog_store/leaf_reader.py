@@ -286,7 +286,7 @@ class LeafReader:
         return StoreError("STORE-03", f"{self.environment.path}: {fact}")
 
 
-def seek(cursor: lmdb.Cursor[memoryview], key: bytes) -> bool:
+def seek(cursor: lmdb.Cursor[memoryview] | lmdb.Cursor[bytes], key: bytes) -> bool:
     """Move the cursor to ``key``, or else to the last key before it."""
     if cursor.set_range(key):
         return bytes(cursor.key()) == key or cursor.prev()

@@ -238,3 +238,5 @@ def _repair_faults(txn: WriteTxn, db: Databases, faults: _Faults) -> None:
 
     if faults.has_damaged_queue:
         spool_repair.repair(txn, db, len(epoch_history.read_epochs(txn, db)))
+    if faults.has_damaged_queue or faults.has_own_block:
+        txn.delete(schema.META_JOURNALED, db=db.meta)  # so that the journal's copy replaces the spool, if it is intact

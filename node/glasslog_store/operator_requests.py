@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
+from threading import RLock
 
 from glasslog.consensus.effects import ApplyChange, CosignatureMade, Drain, OperatorRequest
 from glasslog.consensus.messages import ApprovedChange, Cosignature
@@ -28,13 +29,14 @@ from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.reconfiguration.approvals import Decision, check_approvals, decode_decision
 from glasslog.reconfiguration.bootstrap import founding_change
 from glasslog.reconfiguration.validation import decide_members
-from glasslog.reconfiguration_file import ChangeFile
+from glasslog.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
-from glasslog_host.files.reconfiguration_file import load_change, write_change
+from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_host.keys.key_files import read_private_file
 
 _TOKEN = re.compile(r"(\d{1,9}) ([0-9a-f]{64})")
+_FILE_BYTES_MAX = max(FILE_BYTES_MAX, MESSAGE_BYTES_MAX)
 
 
 class OperatorRequests:
@@ -46,6 +48,52 @@ class OperatorRequests:
         self._approved = store.with_name(store.name + ".approved")
         self._founding = store.with_name(store.name + ".founding")
         self._line = store.with_name(store.name + ".line")
+        self._kept: dict[Path, bytes] = {}  # the content of the files that ``put_back`` guards
+        self._restored: tuple[Path, ...] = ()
+        self._changing = RLock()
+
+    def keep_in_memory(self) -> None:
+        """Remember the files as they are, for ``put_back``. Later changes through this object are remembered too.
+
+        Raises:
+            OperatingError: FILE-01.
+        """
+        for path in (self._closing, self._change, self._founding, self._line, *self._approved.glob("[0-9a-f]*")):
+            if path.exists():
+                self._kept[path] = read_small(path, _FILE_BYTES_MAX)
+
+    def put_back(self) -> Sequence[Path]:
+        """Write the remembered files again that were deleted or changed, and return those since the last call (S31).
+
+        Raises:
+            OperatingError: FILE-08.
+        """
+        with self._changing:
+            self._restore()
+            restored, self._restored = self._restored, ()
+        return restored
+
+    def _restore(self) -> None:
+        with self._changing:
+            for path, content in self._kept.items():
+                with suppress(OperatingError):
+                    if read_small(path, _FILE_BYTES_MAX) == content:
+                        continue
+                _delete(path)  # a new file would get the mode of an unreadable one
+                self._write(path, content)
+                self._restored += (path,)
+
+    def _write(self, path: Path, content: bytes) -> None:
+        with self._changing:
+            if path.parent == self._approved:
+                make_private_folder(self._approved)
+            write_private(path, content, replace=True)
+            self._kept[path] = content
+
+    def _forget(self, path: Path) -> None:
+        with self._changing:
+            self._kept.pop(path, None)
+            _delete(path)
 
     def is_closing(self, epoch: int) -> bool:
         """Return whether the operator has asked to close this epoch."""
@@ -60,12 +108,12 @@ class OperatorRequests:
         closes, token = self._read_token()
         if closes != epoch:
             token = secrets.token_bytes(32)
-            write_private(self._closing, f"{epoch} {token.hex()}\n".encode("ascii"), replace=True)
+            self._write(self._closing, f"{epoch} {token.hex()}\n".encode("ascii"))
         return sha256(token).digest()
 
     def cancel_close(self) -> None:
         """Delete the request to close the epoch."""
-        _delete(self._closing)
+        self._forget(self._closing)
 
     def request_apply(self, change: ChangeFile) -> None:
         """Store a decided reconfiguration until it is applied.
@@ -73,11 +121,11 @@ class OperatorRequests:
         Raises:
             OperatingError: FILE-08.
         """
-        write_change(self._change, change)
+        self._write(self._change, change.print().encode("ascii"))
 
     def forget_change(self) -> None:
         """Delete a stored reconfiguration that cannot be applied."""
-        _delete(self._change)
+        self._forget(self._change)
 
     def change(self) -> ChangeFile | None:
         """Return the pending reconfiguration, if any.
@@ -85,6 +133,7 @@ class OperatorRequests:
         Raises:
             OperatingError: FILE-01 or CHANGE-nn, its file is damaged.
         """
+        self._restore()
         return load_change(self._change) if self._change.exists() else None
 
     def list(self, epoch: int) -> list[OperatorRequest]:
@@ -98,12 +147,12 @@ class OperatorRequests:
         if closes == epoch:
             requests.append(Drain(sha256(token).digest()))
         elif closes < epoch:
-            _delete(self._closing)
+            self._forget(self._closing)
         change = self.change()
         if change is not None and change.present.epoch == epoch:
             requests.append(self.apply(change))
         elif change is not None and change.present.epoch < epoch:
-            _delete(self._change)
+            self._forget(self._change)
         return requests
 
     def apply(self, change: ChangeFile) -> ApplyChange:
@@ -124,9 +173,9 @@ class OperatorRequests:
             OperatingError: FILE-08.
         """
         if decision is None:
-            _delete(self._founding)
+            self._forget(self._founding)
         else:
-            write_private(self._founding, decision.encode(), replace=True)
+            self._write(self._founding, decision.encode())
 
     def founding(self, present: Membership) -> ApplyChange | None:
         """Return the consensus event that applies the founders' decision, if there is one and epoch 1 has not ended.
@@ -151,8 +200,7 @@ class OperatorRequests:
         Raises:
             OperatingError: FILE-08.
         """
-        make_private_folder(self._approved)
-        write_private(self._approved / approved.terms.digest.hex(), encode_message(approved), replace=True)
+        self._write(self._approved / approved.terms.digest.hex(), encode_message(approved))
 
     def list_approved(self, epoch: int) -> Sequence[ApprovedChange]:
         """Return the stored reconfigurations of this epoch and later ones, and delete those of earlier ones.
@@ -168,7 +216,7 @@ class OperatorRequests:
                     read_members(approved.leaves, approved.terms.ends + 1)  # the node reads their network keys
                     found.append(approved)
                 else:
-                    _delete(path)
+                    self._forget(path)
         return found
 
     def save_cosignature(self, line: CosignatureMade) -> None:
@@ -177,7 +225,7 @@ class OperatorRequests:
         Raises:
             OperatingError: FILE-08.
         """
-        write_private(self._line, encode_message(line.cosignature), replace=True)
+        self._write(self._line, encode_message(line.cosignature))
 
     def last_line(self, epoch: int) -> CosignatureMade | None:
         """Return this validator's last cosignature of the epoch before ``epoch``.
@@ -195,6 +243,7 @@ class OperatorRequests:
 
     def _read_token(self) -> tuple[int, bytes]:
         """Return the epoch being closed and its token; epoch 0 if there is none."""
+        self._restore()
         if not self._closing.exists():
             return 0, b""
         parsed = _TOKEN.fullmatch(read_private_file(self._closing).strip())

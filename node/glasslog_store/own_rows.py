@@ -406,7 +406,7 @@ def _put_checksums(txn: WriteTxn, db: Databases, sums: Mapping[str, int]) -> Non
 
 
 def delete_current(txn: WriteTxn, cursor: lmdb.Cursor[bytes], table: Database) -> None:
-    """Delete the row of an own table at a cursor, through the transaction, which must see every change to it."""
+    """Delete the row at a cursor through the transaction, which must see every change to an own table or the spool."""
     if not txn.delete(cursor.key(), db=table):
         raise lmdb.CorruptedError("a row cannot be found by its own key")
 

@@ -16,7 +16,8 @@ import lmdb
 
 from glasslog_host.files.node_owner import make_folder
 from glasslog_store import schema
-from glasslog_store.lmdb_environment import open_lmdb, store_errors
+from glasslog_store.lmdb_environment import DATA_FILE, LOCK_FILE, open_lmdb, store_errors
+from glasslog_store.open_files import OpenFiles
 from glasslog_store.verified_reader import VerifiedLedger
 
 _VERSION = b"2"
@@ -70,16 +71,25 @@ class PublisherTable:
         self._path, self._log, self._sponsor, self._readonly = path, log, sponsor, readonly
         self._env: lmdb.Environment | None = None
         self._last_tag = b""
+        self._opened = OpenFiles(())
+
+    def find_changed_file(self) -> str | None:
+        """Return which of the table's open files was deleted, replaced or made unreadable by somebody else."""
+        opened = self._opened
+        fact = opened.find_change()
+        return fact if opened is self._opened else None
 
     def _open(self) -> lmdb.Environment:
         if self._env is None:
             if not self._readonly:
                 make_folder(self._path, 0o700)
             self._env = open_lmdb(self._path, readonly=self._readonly, is_derived=True)
+            self._opened = OpenFiles(self._path / name for name in (DATA_FILE, LOCK_FILE))
         return self._env
 
     def close(self) -> None:
         """Close the environment. The next use opens it again."""
+        self._opened = OpenFiles(())
         if self._env is not None:
             self._env.close()
             self._env = None

@@ -1,4 +1,4 @@
-"""Replace a store whose LMDB pages are damaged by a new file, and keep the old one (storage.md, S25).
+"""Give a store a new file if its LMDB pages are damaged (storage.md, S25), or its file is gone (S31).
 
 The new file gets every row that can still be read. If the own rows are complete, the node has lost nothing that it
 signed, and goes on at once; a scrub then fills the holes in its log. Otherwise it starts again from the genesis.
@@ -17,7 +17,8 @@ from pathlib import Path
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import sync_folder
 from glasslog_host.files.node_owner import make_folder
-from glasslog_store import migration, opening_checks, own_rows, schema
+from glasslog_host.files.temporary_files import temporary_file
+from glasslog_store import migration, opening_checks, own_rows, schema, spool
 from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
     ALL_NAMES,
@@ -28,7 +29,9 @@ from glasslog_store.lmdb_environment import (
     open_environment,
     replace_data_file,
     store_errors,
+    store_exists,
 )
+from glasslog_store.open_files import identify_file
 from glasslog_store.own_rows import OWN_TABLES, Rows
 from glasslog_store.page_reader import PageReader, Snapshot
 from glasslog_store.store import own_store, write_genesis
@@ -73,6 +76,37 @@ def rebuild_store(data: Path, genesis: Sequence[bytes], *, may_start_over: bool)
             set_aside = _set_aside(data)
             replace_data_file(data, staging / DATA_FILE)
         return Rebuilt(set_aside, has_kept_state)
+
+
+def is_file_gone(environment: Environment) -> bool:
+    """Return whether the file that an owner has open is no longer the store's."""
+    assert environment.data_lock is not None, "the owner has the file open"
+    status = os.fstat(environment.data_lock.fileno())
+    return identify_file(environment.path / DATA_FILE) != (status.st_dev, status.st_ino)
+
+
+def put_file_back(environment: Environment) -> None:
+    """Copy the open file of a store to its path, after it was deleted or replaced. Nothing may write it meanwhile.
+
+    A file that has taken its place is set aside.
+
+    Raises:
+        StoreError: STORE-05.
+    """
+    assert environment.data_lock is not None, "the owner has the file open"
+    data = environment.path
+    with store_errors("writing", data):
+        make_folder(data, 0o700)
+        sync_folder(data.parent)
+        with temporary_file(data) as (partial, descriptor):
+            with open(descriptor, "wb") as copy:  # noqa: PTH123 - opens a descriptor
+                environment.data_lock.seek(0)
+                shutil.copyfileobj(environment.data_lock, copy)
+                copy.flush()
+                os.fsync(descriptor)
+            if store_exists(data):
+                _set_aside(data)
+            replace_data_file(data, partial)
 
 
 def _require_room(data: Path) -> None:
@@ -157,6 +191,11 @@ def _salvage_snapshot(reader: PageReader, snapshot: Snapshot, staging: Path) -> 
             if error.code != "STORE-03":
                 raise
             return False
+        with store_errors("writing", staging), new.env.begin(write=True) as txn:
+            # Unreadable pages may have had keys. The journal's copy replaces the spool and this record (S29).
+            spool.note_loss(txn, new.db, range(spool.count_final_entries(txn, new.db)))
+            txn.delete(schema.META_JOURNALED, db=new.db.meta)
+            own_rows.protect(txn, new.db)
     return True
 
 

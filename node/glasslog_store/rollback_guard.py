@@ -7,6 +7,7 @@ newer slot, and the older one is still a lower bound.
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
@@ -14,6 +15,7 @@ from pathlib import Path
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import sync_folder, write_durably, write_private
 from glasslog_host.files.node_owner import open_or_create
+from glasslog_store.open_files import OpenFiles
 
 NEW_KEYS = bytes(32)
 """The placeholder genesis hash in the rollback guard of keys that have not joined a network."""
@@ -90,6 +92,14 @@ def read_guard(path: Path, genesis_hash: bytes) -> GuardValue | None:
     return GuardValue(genesis_hash, max(known)) if known else None
 
 
+def has_used_guard(store: Path) -> bool:
+    """Return whether the rollback guard beside a store has counted a commit, whatever its network."""
+    with suppress(OSError):
+        slots = filter(_is_intact, _split(default_guard_path(store).read_bytes()))
+        return any(int(slot.split()[2]) for slot in slots)
+    return False
+
+
 def adopt_guard(path: Path, genesis_hash: bytes) -> bool:
     """Bind the rollback guard of new keys, or of another network, to this network. Never lowers its counter.
 
@@ -113,6 +123,31 @@ class GuardFile:
         self._path = path
         self._genesis_hash = genesis_hash
         self._fd: int | None = None
+        self._opened = OpenFiles(())
+        self.generation: int | None = None  # that the file has, as far as this process knows
+
+    def find_change(self) -> str | None:
+        """Return what is wrong with the file, if it no longer has the generation or is not the one that is written."""
+        generation, opened = self.generation, self._opened  # first, because the writer goes on meanwhile
+        if generation is None:
+            return None
+        try:
+            found = read_guard(self._path, self._genesis_hash)
+        except StoreError:
+            return f"{self._path} is unreadable"
+        if found is None or found.generation < generation:
+            return f"{self._path} was deleted or damaged"
+        return opened.find_change()
+
+    def put_back(self) -> None:
+        """Write the file again if it has changed. Nothing may be written to it afterwards.
+
+        Raises:
+            OSError: the write failed.
+        """
+        if self.generation is not None and self.find_change() is not None:
+            self._path.unlink(missing_ok=True)  # a new file would get the mode of an unreadable one
+            write_durably(self._path, _slot(GuardValue(self._genesis_hash, self.generation)) * 2, mode=0o600)
 
     def write(self, generation: int) -> None:
         """Durably record the commit counter ``generation``, so that a rollback to an older store is detected.
@@ -122,10 +157,12 @@ class GuardFile:
         """
         if self._fd is None:
             self._fd = self._open()
+            self._opened = OpenFiles((self._path,))
         written = os.pwrite(self._fd, _slot(GuardValue(self._genesis_hash, generation)), generation % 2 * _SLOT_BYTES)
         if written != _SLOT_BYTES:
             raise OSError(f"short write to {self._path}")
         os.fdatasync(self._fd)
+        self.generation = generation
 
     def _open(self) -> int:
         fd = open_or_create(self._path, os.O_RDWR | os.O_CLOEXEC, 0o600)

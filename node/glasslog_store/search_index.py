@@ -34,7 +34,8 @@ from glasslog_host.files.node_owner import make_folder
 from glasslog_store import schema
 from glasslog_store.known_lookup_keys import KnownLookupKeys
 from glasslog_store.leaf_reader import LeafReader, Span
-from glasslog_store.lmdb_environment import Database, open_lmdb, store_errors
+from glasslog_store.lmdb_environment import DATA_FILE, LOCK_FILE, Database, open_lmdb, store_errors
+from glasslog_store.open_files import OpenFiles
 
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
 _ROWS_MAX = 20_000  # sorted together: neighbours share pages
@@ -61,6 +62,7 @@ class SearchIndex:
         """Open the index; use ``readonly`` to read a running node's index from another process."""
         self.path = path
         self.known_keys = KnownLookupKeys()
+        self._opened = OpenFiles(())
         if not readonly:
             self._open()
             if self._has_other_format():  # now, because its searches would miss entries
@@ -77,6 +79,13 @@ class SearchIndex:
             self._env = open_lmdb(self.path, tables=_TABLES, readonly=False, is_derived=True)
             self._meta = self._env.open_db(b"meta")
             self._rows = tuple(self._env.open_db(name) for name in _NAMES)
+        self._opened = OpenFiles(self.path / name for name in (DATA_FILE, LOCK_FILE))
+
+    def find_changed_file(self) -> str | None:
+        """Return which of a writable index's files was deleted, replaced or made unreadable by somebody else."""
+        opened = self._opened
+        fact = opened.find_change()
+        return fact if opened is self._opened else None
 
     def close(self) -> None:
         """Close the environment."""
@@ -88,6 +97,7 @@ class SearchIndex:
         Raises:
             StoreError: the folder cannot be recreated.
         """
+        self._opened = OpenFiles(())
         self._env.close()
         with store_errors("removing", self.path):
             rmtree(self.path)
@@ -200,6 +210,10 @@ class SearchIndex:
     def by_subject(self, digest: bytes, *, start: int = 0, limit: int = 100) -> list[int]:
         """Return log indices, ascending from ``start``, of attestations about a subject with this digest."""
         return self._search(_SUBJECTS, make_subject_key(digest), start, limit)
+
+    def by_lookup_key(self, key: bytes, *, start: int = 0, limit: int = 100) -> list[int]:
+        """As ``by_subject``, for one of the subjects' keys that ``derive_lookup_keys`` returns."""
+        return self._search(_SUBJECTS, key, start, limit)
 
     def by_relayed_id(self, identifier: bytes, *, limit: int = 100) -> list[int]:
         """Return log indices, ascending, of envelopes that claim to carry the attestation with this ID."""

@@ -1,7 +1,7 @@
 """Check each queued item, and keep a second copy of each submission's row (storage.md, S22).
 
-No peer has a queued item, and the queue is too large to be stored twice. So each item has a CRC, which depends on its
-position, and a damaged one is rejected. The rows are in the table ``checks``.
+No peer has a queued item. So each has a CRC, which depends on its position, and a damaged one is taken from the spool's
+journal or rejected. The rows are in the table ``checks``.
 """
 
 from __future__ import annotations

@@ -28,6 +28,7 @@ class Reason(IntEnum):
     AFTER_REJECTED = 3  # readers would not credit a publisher's envelope without an earlier, rejected entry
     DAMAGED = 4  # the disk changed it (S22)
     AFTER_DAMAGED = 5  # a publisher's envelope, which readers might not credit without an earlier, damaged entry
+    NOT_RESTORED = 6  # it was final, but a single validator was restored from a copy of the log without it (S17)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +43,7 @@ class Rejection:
 
 @dataclass(frozen=True, slots=True)
 class Promotion:
-    """The entry number of the item at ``position``, whose block was closed while earlier items waited."""
+    """The entry number of the item at ``position``, which passed earlier items, or was logged already (S30)."""
 
     position: int
     number: int

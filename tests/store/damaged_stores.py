@@ -81,6 +81,7 @@ class Sample:
     def __init__(self, folder: Path, *, is_archived: bool = False) -> None:
         self.folder, self._kept = folder / "node", folder / "kept"
         self.data, self.archive = self.folder / "data", self.folder / "archive"
+        self.journal = self.folder / "data.spool"
         self.file = self.data / "data.mdb"
         self.world = _make_world()
         self.history: list[bytes] = []

@@ -47,6 +47,7 @@ RELEASED = TESTS / "vectors/released"
 RELEASE_0_1, RELEASE_0_7 = "0c148d4", "cbe8cbc0"
 RELEASES = sorted({archive.parent.name for archive in RELEASED.glob("*/*.tar.xz")})
 KILLED = NEEDS_REBUILD  # `run_forked` gives this for any signal
+SPOOL_TABLES = ("submissions", "eras", "sealed", "spool")
 BATCHES = 3_000  # so that their copies need new pages
 
 
@@ -62,8 +63,9 @@ def read_version(data):
 
 
 def read_content(data):
-    """Return all rows except the version, the checksums and the copies, which are all that a migration may change."""
+    """Return all rows except those that a migration may change: the version, checksums, copies and journal's state."""
     changing = (schema.META_SCHEMA, schema.META_CHECKSUMS, schema.META_EPOCH_START)
+    changing += (schema.META_JOURNALED, schema.META_SPOOL_EPOCH, schema.META_SPOOL_LOSS)
     rows = {}
     with closing(open_environment(data, readonly=True)) as environment, environment.read() as txn:
         for name in set(ALL_NAMES) - {"copies", "checks"}:
@@ -109,6 +111,17 @@ def test_each_store_of_a_release_is_read_unchanged_and_migrated_once(release, tm
         require_migrated(data, content)
         with Store.open(data) as store:
             assert store.migrated_from is None
+            genesis = store.load().genesis
+
+        # The journal now has all that waits, and every key.
+        shutil.rmtree(data)
+        Store.open(data, create=True, genesis=genesis).close()
+        assert select_spool(read_content(data)) == select_spool(content)
+
+
+def select_spool(content):
+    """Return the keys, the entry numbers, the closed blocks and the waiting items among a store's rows."""
+    return {(name, key): value for (name, key), value in content.items() if name in SPOOL_TABLES}
 
 
 @pytest.mark.parametrize("way", ["opened", "rebuilt", "backed up"])
@@ -188,6 +201,7 @@ def test_a_backup_of_an_earlier_version_is_migrated_after_its_restore(old, tmp_p
         backup(store, tmp_path / "copy")
     assert (read_version(old.data), read_version(tmp_path / "copy")) == (2, 2)
     shutil.rmtree(old.data)
+    shutil.rmtree(old.journal)
     with stage_copy(tmp_path / "copy", old.data, LAB) as staged:
         staged.put_in_place()
     require_migrated(old.data, read_content(tmp_path / "copy"))
@@ -381,6 +395,7 @@ def test_a_queued_item_that_differs_from_its_check_before_a_rollback_is_rejected
         txn.put(schema.SCHEMA_COPY, schema.u64(2), db=db.copies)
     batch = sample.batches[-1]
     flip_everywhere(sample.file, batch.items[1])
+    shutil.rmtree(sample.journal)
     with Store.open(sample.data) as store:
         assert store.migrated_from == 2
         assert {place: each.reason for place, each in store.submission(batch.key).rejected.items()} == {
@@ -462,7 +477,9 @@ def test_a_missing_table_is_damage(migrated):
             Store.open(migrated.data, readonly=readonly)
 
 
-def test_a_queued_item_without_a_check_is_rejected(migrated):
+def test_a_queued_item_without_a_check_comes_from_the_journal(migrated):
+    with Store.open(migrated.data) as store:
+        waiting = store.spool_pending()
     with edit_rows(migrated.data) as (txn, db):
         cursor = txn.cursor(db.spool)
         assert cursor.last()
@@ -470,9 +487,7 @@ def test_a_queued_item_without_a_check_is_rejected(migrated):
         own_rows.protect(txn, db)
     with Store.open(migrated.data) as store:
         assert list(store.repaired) == ["the queue of submissions"]
-        assert {each.reason for each in store.submission(migrated.batches[-1].key).rejected.values()} == {
-            Reason.DAMAGED
-        }
+        assert (store.spool_pending(), store.rejected_total().count) == (waiting, 0)
 
 
 def test_a_submission_without_a_copy_is_found_by_a_scrub(migrated):

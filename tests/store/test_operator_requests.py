@@ -65,3 +65,21 @@ def test_approved_changes_last_until_their_epoch_ends_and_a_damaged_one_is_skipp
     requests.keep_approved(replace(replace(EMPTY, expires=4).approved, leaves=(b"damaged",)))
     assert sorted(requests.list_approved(1), key=lambda approved: approved.terms.expires) == intact
     assert requests.list_approved(2) == requests.list_approved(1) == []
+
+
+@pytest.mark.parametrize("damage", [Path.unlink, lambda path: path.write_bytes(b"")], ids=["deleted", "emptied"])
+def test_a_running_node_puts_its_requests_back(tmp_path, damage):
+    token = OperatorRequests(tmp_path / "data").request_close(1)  # before its start
+    requests = OperatorRequests(tmp_path / "data")
+    requests.keep_in_memory()
+    requests.request_apply(decide(candidate_of("v9", PRESENT, jurisdiction="ZA")))
+    files = [tmp_path / "data.closing", tmp_path / "data.change"]
+    for path in files:
+        damage(path)
+    assert requests.request_close(1) == token
+    assert list(requests.put_back()) == files
+    assert len(OperatorRequests(tmp_path / "data").list(1)) == 2
+
+    requests.cancel_close()
+    assert not requests.put_back()
+    assert not files[0].exists()

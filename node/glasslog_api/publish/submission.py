@@ -148,6 +148,7 @@ class LogSession:
         self.name, self.publisher, self._genesis_hash = client.identity()
         self._own: OwnEntries | None = OwnEntries(self.name, None)
         self._last_lookup: Lookup | None = None
+        self.skipped: set[int] | None = None  # if it is set, damaged entries are added to it, and stop no search
 
     @property
     def own(self) -> OwnEntries:
@@ -309,7 +310,8 @@ class LogSession:
     def _open_witnessed(self, size: int) -> OperatingError | None:
         """Search the witnessed checkpoint from now on if it has this size, and otherwise return why not."""
         try:
-            self._search(open_lookup(self._log, self._policy, at_least=size, wait=0, earlier=self._last_lookup))
+            earlier, skipped = self._last_lookup, self.skipped
+            self._search(open_lookup(self._log, self._policy, at_least=size, wait=0, earlier=earlier, skipped=skipped))
         except OperatingError as error:
             if error.code not in ("WITNESS-07", "WITNESS-11", "LOOKUP-04"):
                 raise
@@ -343,6 +345,7 @@ class LogSession:
             genesis_hash=self._genesis_hash,
             needs_witnesses=False,
             earlier=self._last_lookup,
+            skipped=self.skipped,
         )
         self._search(opening)
 

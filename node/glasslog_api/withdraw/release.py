@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -13,6 +14,7 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of, list_version
 from glasslog.claims.index.typed_attestation import Claim, key_title
 from glasslog.claims.index.withdrawals import is_for_cause, list_withdrawals
+from glasslog.codes import find_next_step
 from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
 from glasslog.gate.submission_check import GATE
@@ -76,8 +78,8 @@ class WithdrawResult:
         still_valid: Its other releases of the same weights, or other pins of these or of the source, which stay valid.
             For cause, also other authors' releases with the same name and version, which have other weights.
         dependents: The logged models that were made from these weights or data, including their students.
-        has_all_dependents: False if a search limit was reached, so that there may be more of these, and of
-            other authors' releases and pins.
+        has_all_dependents: False if a search reached its limit or met a damaged entry, so that there may be more of
+            these, and of other authors' releases and pins.
         is_new: False if the log already had such a withdrawal, so that nothing is sent.
         log_index: Where the withdrawal was found in the log; None if it has not been sent.
         checked_with_policy: Whether that log satisfied a trust policy. Without one, the node's own copy is trusted.
@@ -212,8 +214,10 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         if (target := resolve_node(node)) is None:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
+        if session.publisher is None:  # a sponsor is not a publisher's own node, and could hide entries in this way
+            session.skipped = set()
         session.open()
-        plan = _plan_logged_or_waiting(session, os.fspath(release), request)
+        plan = _plan_despite_damage(session, os.fspath(release), request)
         result = plan.result
         if not result.is_new:
             return _repeat(session, result, dry_run=dry_run)
@@ -251,6 +255,28 @@ def _is_released(own: OwnEntries, text: str) -> bool:
     """Return whether an argument is the author's release. That goes before a pin, as a name may look like a URI."""
     name, version = split_name(text)
     return version is not None and bool(list_version(own.claims, name, version))
+
+
+def _plan_despite_damage(session: LogSession, text: str, request: _Request) -> _Plan:
+    """Return the withdrawal of what an argument means, as far as the intact entries of the log show it."""
+    try:
+        plan = _plan_logged_or_waiting(session, text, request)
+    except OperatingError as error:
+        if session.skipped and error.code == "WITHDRAW-02":
+            caveat = f"unless that is among {_describe_damage(session.skipped)}"
+            error.reword(lambda fact: f"{fact}, {caveat}", lambda _step: find_next_step("DISK-03"))
+        raise
+    if not session.skipped:
+        return plan
+    logging.getLogger().warning(
+        "warning: the withdrawal cannot take account of %s. Run the same command again once the log is repaired",
+        _describe_damage(session.skipped),
+    )
+    return replace(plan, result=replace(plan.result, has_all_dependents=False))
+
+
+def _describe_damage(skipped: set[int]) -> str:
+    return f"the log's damaged entries ({len(skipped):,}, from log index {min(skipped)})"
 
 
 def _plan_logged_or_waiting(session: LogSession, text: str, request: _Request) -> _Plan:

@@ -106,7 +106,7 @@ def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
             members = store.epochs()[-1].members
         node.check_new(genesis, members.members)
         node.write(genesis, text)
-        staged.mark_complete()
+        staged.mark_complete(node.config.name)
         staged.put_in_place()
     config, name = node.folder / "config.toml", node.config.name
     if json:

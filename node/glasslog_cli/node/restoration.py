@@ -103,8 +103,7 @@ class Restored:
     def describe_unpublished(self) -> Iterator[str]:
         """Yield what became of a backup's unpublished entries."""
         if waiting := self.staged.waiting:
-            twice = "Any that were finalized after the backup are logged twice."
-            yield f"{waiting} unpublished entries were restored. {twice}"
+            yield f"{waiting} unpublished entries were restored. The node skips those that the log has by now."
         if self.left_out:
             yield f"{self.left_out} unpublished entries in the backup were not restored."
 
@@ -159,7 +158,7 @@ def restore_store(
             confirm(newest)
             if target.rebuilt is not None:
                 target.rebuilt.write(network)
-            staged.mark_complete(compared.cosigned)
+            staged.mark_complete(settings.name, compared.cosigned)
         discard_all(settings.data)  # the disk that lost the store may have damaged them too
         staged.put_in_place()
     left_out = max([staged.left_out, *(source.waiting for source in sources if source.name != newest)])

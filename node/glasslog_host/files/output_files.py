@@ -34,6 +34,7 @@ _ONE_WORD = re.compile(rb"[^\s{\[<][!-~]{7,}\s*")
 _STORE_FILE = "data.mdb"
 _BESIDE_STORE = (
     ".mark",
+    ".spool",
     ".checkpoint",
     ".users",
     ".running",

@@ -56,8 +56,10 @@ def _select_protective(spool: Spool, names: Sequence[str]) -> list[str]:
             return []
 
     index = DependencyIndex()
+    protective = {protection: list[int]() for protection in Protection}
     for position in range(len(names)):
         for item in read(position):
-            index.add(position, item)
-    positions = [position for protection in Protection for position in index.select(protection, read)]
+            if (protection := index.add(position, item)) is not None:
+                protective[protection].append(position)
+    positions = [position for of_kind in protective.values() for position in index.select(of_kind, read)]
     return [names[position] for position in dict.fromkeys(positions)]

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
 
 import structlog
+import trio
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
@@ -17,10 +19,12 @@ from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError, RequestError
 
+REQUEST_SECONDS_MAX = 30.0  # until a response begins, apart from the time for the body and for a long poll
 RETRY_SECONDS = 1  # a height and its checkpoint take less
 CONCISE = "application/concise-problem-details+cbor"
 PUBLIC = {"access-control-allow-origin": "*", "x-content-type-options": "nosniff"}
 """Headers that allow cross-origin reads and stop browsers from sniffing log content as HTML."""
+_TIME_LIMIT = "glasslog.time_limit"  # a key of the ASGI scope
 _TITLE, _DETAIL = -1, -2
 
 
@@ -87,8 +91,23 @@ def describe(error: Exception) -> RequestError | None:
             return None
 
 
+def extend_time_limit(scope: Scope, seconds: float) -> None:
+    """Give a request more time, for a wait that has a limit of its own."""
+    if (limit := scope.get(_TIME_LIMIT)) is not None:
+        limit.deadline += seconds
+
+
+def _too_slow(scope: Scope) -> RequestError:
+    fact = f"the node could not answer within {REQUEST_SECONDS_MAX:g} s: it is overloaded, or its disk is stalled"
+    step = "try again in a moment"
+    if scope["method"] == "POST":
+        fact += "; it may still carry out the request"
+        step += ", with the same Idempotency-Key"
+    return RequestError("HTTP-08", fact, step, status=503)
+
+
 class ErrorMiddleware:
-    """The outermost ASGI middleware, which turns every exception into a response and counts rejections.
+    """The outermost ASGI middleware, which turns every exception and every overlong wait into a response.
 
     Errors of public routes allow cross-origin reads, so that a page can tell "not found" from a network failure.
     """
@@ -101,17 +120,23 @@ class ErrorMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Run the application for one request (ASGI)."""
         scope["app"] = self._app  # makes the router raise its errors instead of answering in plain text
+        limit = scope[_TIME_LIMIT] = trio.move_on_after(REQUEST_SECONDS_MAX)
         started = False
 
         async def send_once(message: Message) -> None:
             nonlocal started
-            started = started or message["type"] == "http.response.start"
+            if message["type"] == "http.response.start":
+                started = True
+                limit.deadline = math.inf  # the server limits the time for a response
             await send(message)
 
         try:
             if scope["path"].endswith("\n"):  # the router's patterns end in "$", which matches before a line feed
                 raise HTTPException(404)  # noqa: TRY301 - answered like the router's own
-            await self._app(scope, receive, send_once)
+            with limit:
+                await self._app(scope, receive, send_once)
+            if limit.cancelled_caught:
+                raise _too_slow(scope)  # noqa: TRY301 - answered like any other refusal
         except ClientDisconnect:
             return
         except Exception as error:  # noqa: BLE001 - the boundary: a client's request must not end the node

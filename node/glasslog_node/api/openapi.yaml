@@ -621,6 +621,7 @@ components:
         budget_wait_seconds: {<<: *count, description: "An estimate of how long the author's byte budget needs for all waiting entries; 0 if it covers them."}
         rejected: {<<: *count, description: Accepted entries that can no longer be logged.}
         rejected_ms: {<<: *count_or_null, description: The Unix time of the latest rejection.}
+        submissions_lost_ms: {<<: *count_or_null, description: "The Unix time before which the node may have lost submissions and their keys; null if it never lost any."}
         scrub: {oneOf: [{$ref: "#/components/schemas/Scrub"}, {type: "null"}]}
     Scrub:
       description: A node's scrubs, and the damage that it has found on its disk.

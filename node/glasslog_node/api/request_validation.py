@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
@@ -13,6 +13,7 @@ from starlette.requests import Request
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, read_waivers
 from glasslog_host.errors import RequestError
+from glasslog_node.api.error_responses import extend_time_limit
 from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, NDJSON, SEALED, PresubmissionError
 
 _ALIASES = {
@@ -112,15 +113,15 @@ def read_waive(request: Request) -> frozenset[str]:
         raise RequestError(error.code, error.fact, error.next_step, status=400) from error
 
 
-async def read_body(request: Request, limits: BodyLimits) -> bytes:
+async def read_body(request: Request, limits: BodyLimits, on_data: Callable[[], None] = lambda: None) -> bytes:
     """Read the request body. A Content-Length over the limit is rejected before anything is read.
 
     Raises:
         RequestError: HTTP-04 (413) too large, HTTP-12 (408) too slow.
     """
-    length = request.headers.get("content-length", "")
-    if length.isascii() and length.isdigit() and int(length[:20]) > limits.bytes_max:
-        raise _too_large(limits)
+    check_declared_size(request, limits)
+    began = trio.current_time()
+    extend_time_limit(request.scope, limits.seconds_max)
     parts: list[bytes] = []
     size = 0
     with trio.move_on_after(limits.seconds_max) as deadline:
@@ -130,10 +131,26 @@ async def read_body(request: Request, limits: BodyLimits) -> bytes:
                 if size > limits.bytes_max:
                     raise _too_large(limits)
                 parts.append(part)
+                on_data()
+    extend_time_limit(request.scope, trio.current_time() - began - limits.seconds_max)  # take back the unused time
     if deadline.cancelled_caught:
         fact = f"the body did not arrive within {limits.seconds_max:g} s"
         raise RequestError("HTTP-12", fact, status=408)
     return b"".join(parts)
+
+
+def check_declared_size(request: Request, limits: BodyLimits) -> int | None:
+    """Return a body's Content-Length, if it has one. The server reads no more than that.
+
+    Raises:
+        RequestError: HTTP-04 (413), it is too large.
+    """
+    length = request.headers.get("content-length", "")
+    if not (length.isascii() and length.isdigit()):
+        return None
+    if int(length[:20]) > limits.bytes_max:
+        raise _too_large(limits)
+    return int(length[:20])
 
 
 def _too_large(limits: BodyLimits) -> RequestError:

@@ -24,12 +24,11 @@ from glasslog.scitt.receipt_keys import encode_key_set
 from glasslog.scitt.transparent_statement import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
 from glasslog_host.errors import RequestError
 from glasslog_node.api.access import Call
-from glasslog_node.api.error_responses import PUBLIC, RETRY_SECONDS
-from glasslog_node.api.private_routes import BODIES_AT_ONCE, NodeServices
+from glasslog_node.api.error_responses import PUBLIC, RETRY_SECONDS, extend_time_limit
+from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import (
     BodyLimits,
     read_as_is,
-    read_body,
     read_media_type,
     read_number,
     read_waive,
@@ -129,7 +128,6 @@ def scitt_write_routes(
 ) -> list[Route]:
     """Return the route that registers a Signed Statement."""
     pending = PENDING_BY_DRAFT[draft].registered
-    slots = trio.CapacityLimiter(BODIES_AT_ONCE)
     limits = BodyLimits(min(writes.limits.bytes_max, TRANSPARENT_BYTES_MAX), writes.limits.seconds_max)
 
     async def register(request: Request, call: Call) -> Response:
@@ -139,8 +137,8 @@ def scitt_write_routes(
             raise RequestError("HTTP-05", "the body is not COSE", f"send {COSE}", status=415)
         as_is, waivers = read_as_is(request), read_waive(request)
         await service.keys()  # reject early if this node cannot issue receipts
-        async with slots:
-            leaf = read_statement(await read_body(request, limits))
+        async with writes.uploads.receive(request, limits) as body:
+            leaf = read_statement(body)
             if policy.issuers is not None:
                 policy.issuers.check(leaf)
             digest = sha256(leaf).digest()
@@ -160,6 +158,7 @@ def scitt_write_routes(
         if not seconds:
             return _pending_response(pending, locate_pending(digest))
         if registration.index is None:
+            extend_time_limit(request.scope, seconds)
             with trio.move_on_after(seconds):
                 await writes.submissions.wait(submission_key(digest), Stage.PUBLISHED)
             registration = await service.find(digest) or registration

@@ -35,7 +35,8 @@ from glasslog_node.operations.status import (
     RecoveryStatus,
     State,
 )
-from glasslog_node.operations.waiting_work import explain_changes, explain_queue, list_changes
+from glasslog_node.operations.waiting_work import explain_changes, explain_loss, explain_queue, list_changes
+from glasslog_node.repair.file_watch import FileWatch
 from glasslog_node.repair.scrub_record import ScrubRecord
 from glasslog_node.runtime import Runtime, now
 from glasslog_store.damage import UnreadableLogError
@@ -101,6 +102,7 @@ class _DiskReadings:
     spooled: int
     oldest_waiting_ms: int | None
     rejected: RejectedTotal
+    submissions_lost_ms: int | None
     store_bytes: int | None
     free_bytes: int | None
     growth_bytes: int | None
@@ -114,7 +116,8 @@ class HealthMonitor:
     ``status`` reads only memory, so it works while the disk hangs; ``refresh`` reads the disk in a thread.
     """
 
-    def __init__(self, runtime: Runtime, scrubs: ScrubRecord | None = None) -> None:
+    def __init__(self, runtime: Runtime, scrubs: ScrubRecord | None = None, files: FileWatch | None = None) -> None:
+        self._files = files
         self._runtime = runtime
         self._scrubs = scrubs
         self._version = read_version()
@@ -153,6 +156,7 @@ class HealthMonitor:
             spooled=store.count_unfinal(),
             oldest_waiting_ms=store.oldest_waiting_ms(),
             rejected=store.rejected_total(),
+            submissions_lost_ms=None if self._runtime.author is None else self._runtime.author.lost_before_ms(),
             store_bytes=store_bytes,
             free_bytes=free_bytes(store.environment.path),
             growth_bytes=_unless_unreadable(lambda: measure_growth(store, store_bytes, now_ms)),
@@ -237,6 +241,7 @@ class HealthMonitor:
             budget_wait_seconds=0 if runtime.author is None else runtime.author.forecast_wait(),
             rejected=disk.rejected.count,
             rejected_ms=disk.rejected.latest_ms if disk.rejected.count else None,
+            submissions_lost_ms=disk.submissions_lost_ms,
             scrub=None if self._scrubs is None else self._scrubs.summarize(),
         )
 
@@ -317,6 +322,8 @@ class HealthMonitor:
             yield Cause(halt.code, halt.fact, step, State.HALTED)
         if failure is not None:
             yield Cause(failure.code, failure.fact, failure.next_step, State.FAILED)
+        if self._files is not None and (problem := self._files.problem) is not None:
+            yield Cause(problem.code, problem.fact, problem.next_step, State.FAILED)
         yield from self._runtime.token.explain()
         twin = self._twin()
         yield from twin
@@ -329,6 +336,7 @@ class HealthMonitor:
         yield from self._unrepaired()
         yield from explain_changes(list_changes(self._replica.change_pool))
         yield from explain_queue(self._oldest_seconds(), self._readings.rejected, now().wall)
+        yield from explain_loss(self._readings.submissions_lost_ms, now().wall)
         yield from self._forgotten()
         yield from self._clocks()
         yield from self._twins_of_others()

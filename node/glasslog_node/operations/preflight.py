@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import logging
 import os
+import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
@@ -39,6 +40,7 @@ from glasslog_node.operations.explorer_site import check_site_files, count_copie
 from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import read_epochs, skip_founding
 from glasslog_node.operations.token_check import check_token_keys
+from glasslog_node.operations.waiting_work import describe_loss, explain_loss
 from glasslog_node.repair.scrub_check import find_unrepaired, scrub_store
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
@@ -50,7 +52,8 @@ _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked
 _PROBE_SECONDS = 10.0
 _TIME_ERROR = 5  # adjtimex's result if the clock is not synchronized
 _RENEWED = "if its keys or yours were rotated, restore a backup made after that with `glasslog node restore`"
-_INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05")  # inconclusive rather than failed: these need running nodes
+# Inconclusive rather than failed: the first two need running nodes, and only the clients know if anything is lost.
+_INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05", "SUBMIT-15")
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +100,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     yield _run_check("disk", partial(_check_disk, config.data))
     for damage in find_unrepaired(config)[:1]:  # a scrub lists all
         yield _as_finding("store", damage)
+    for finding in _check_submissions(config.data, member, status):
+        yield finding
     for finding in (*_check_archive(config.data), *_check_transitions(config.data), *_check_cbor_library()):
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
@@ -227,6 +232,25 @@ def _check_disk(data: Path) -> str:
     if free < LOW_BYTES:
         refuse("DISK-01", f"only {free >> 20} MiB are free for {data}")
     return f"{free / (1 << 30):,.0f} GiB are free for {data}"
+
+
+def _check_submissions(data: Path, member: Member | None, status: Mapping[str, Any] | None) -> Iterator[CheckResult]:
+    """Yield what keeps a running node from accepting submissions, and since when it knows all that it accepted."""
+    for cause in () if status is None else status["causes"]:
+        if cause["code"] == "DISK-07":
+            yield CheckResult("files", cause["fact"], cause["code"], cause["next"])
+    if member is None or member.author_key is None:
+        return
+    loss = None
+    with suppress(StoreError), Store.open(data, readonly=True) as store:
+        loss = store.spool_loss()
+    if loss is None:
+        return
+    recent = next(explain_loss(loss.noticed_ms, time.time_ns() // 1_000_000), None)
+    if recent is None:
+        yield CheckResult("submissions", describe_loss(loss.noticed_ms))
+    else:
+        yield CheckResult("submissions", recent.fact, recent.code, recent.next_step)
 
 
 def _check_archive(data: Path) -> list[CheckResult]:

@@ -145,8 +145,9 @@ class NodeStatus:
     waiting_changes: tuple[WaitingChange, ...] = ()
     oldest_submission_seconds: float = 0.0  # since it was acknowledged, or last waited only for the byte budget
     budget_wait_seconds: int = 0  # until the author's byte budget has paid for all waiting entries
-    rejected: int = 0  # acknowledged entries that a reconfiguration has barred from the log
+    rejected: int = 0  # acknowledged entries that can no longer be logged
     rejected_ms: int | None = None  # when the latest entry was rejected; None if ``rejected`` is 0
+    submissions_lost_ms: int | None = None  # submissions before this time may be lost; None if none ever were
     scrub: ScrubStatus | None = None
 
     @property

@@ -44,6 +44,17 @@ def explain_queue(oldest_seconds: float, rejected: RejectedTotal, now_ms: int) -
         fact = f"the oldest acknowledged submission has waited for {oldest_seconds / 60:.0f} min"
         yield Cause("SUBMIT-14", fact, find_next_step("SUBMIT-14"), blocks=False)
     if rejected.count and now_ms - rejected.latest_ms < REJECTED_SHOWN_MS:
-        fact = f"a reconfiguration has barred {rejected.count:,} of this node's acknowledged entries from the log"
+        fact = f"{rejected.count:,} of this node's acknowledged entries can no longer be logged"
         step = "tell this node's clients to check their submissions: GET /v1/submissions/KEY lists the rejected entries"
         yield Cause("SUBMIT-12", fact, step, blocks=False)
+
+
+def explain_loss(lost_ms: int | None, now_ms: int) -> Iterator[Cause]:
+    """Yield a problem for a day after the node may have lost submissions (storage.md, S30)."""
+    if lost_ms is not None and now_ms - lost_ms < REJECTED_SHOWN_MS:
+        yield Cause("SUBMIT-15", describe_loss(lost_ms), find_next_step("SUBMIT-15"), blocks=False)
+
+
+def describe_loss(lost_ms: int) -> str:
+    """Say which submissions the node may have lost."""
+    return f"this node may have lost submissions from before {format_timestamp(lost_ms)}, and their keys"

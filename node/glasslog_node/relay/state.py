@@ -138,6 +138,10 @@ class RelayState:
         self._pending: dict[int, Item] = {}  # by position in the spool
         self._unread = 0
 
+    def find_changed_file(self) -> str | None:
+        """See ``PublisherTable``."""
+        return self._table.find_changed_file()
+
     async def follow(self) -> None:
         """Bring the table up to the end of the finalized log.
 

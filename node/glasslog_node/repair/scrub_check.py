@@ -19,14 +19,17 @@ from glasslog_node.repair.file_checks import check_derived_tables, check_store_p
 from glasslog_node.repair.scrub_record import ScrubRecord, ScrubState, locate_request, request_scrub
 from glasslog_store import opening_checks
 from glasslog_store.lmdb_environment import OWNER_FILE, store_exists
+from glasslog_store.rollback_guard import default_guard_path, has_used_guard
 from glasslog_store.scrub import Place, scrub_step
+from glasslog_store.spool_journal import SpoolJournal, locate_journal
+from glasslog_store.spool_recovery import verify_journal
 from glasslog_store.store import Store
 
 _POLL_SECONDS = 0.2
 _PROGRESS_SECONDS = 15.0
 _ABSENT_SECONDS = 60.0  # for which a node may have its store closed before it counts as stopped
 _SHOWN_MAX = 20
-_REPAIRABLE = ("STORE-03", "STORE-17", "ARCHIVE-02", "ARCHIVE-03", "DISK-04")
+_REPAIRABLE = ("STORE-03", "STORE-17", "ARCHIVE-02", "ARCHIVE-03", "DISK-04", "DISK-06")
 _START = (
     "start the node: it repairs itself, as far as its peers and mirrors have the data. "
     "If it has tried, follow specs/guides/runbooks/damaged-disk.md"
@@ -38,7 +41,9 @@ type SiteCheck = Callable[[NodeConfig], Awaitable[None]]
 
 async def scrub_store(config: NodeConfig, check_site: SiteCheck, *, is_by_node: bool) -> list[Finding]:
     """Scrub a node's store, and return what was found."""
-    if not store_exists(config.data):
+    if not is_by_node and not store_exists(config.data):
+        if has_used_guard(config.data):
+            return [OperatingError("STORE-02", f"the store at {config.data} is missing", _START)]
         return [f"there is no store at {config.data} yet"]
     if not is_by_node:
         return await _scrub_here(config, check_site)
@@ -111,6 +116,7 @@ def _scrub_log(data: Path, errors: list[OperatingError]) -> int:
     leaves = 0
     with Store.open(data, readonly=True) as store:
         opening_checks.require_intact(store.environment)
+        verify_journal(store.environment, SpoolJournal(locate_journal(default_guard_path(data)), store.genesis_hash))
         place: Place | None = Place()
         while place is not None and len(errors) < _SHOWN_MAX:
             progress = scrub_step(store.environment, place, 1.0)

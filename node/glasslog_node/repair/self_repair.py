@@ -98,8 +98,8 @@ class SelfRepair:
         """Run until cancelled.
 
         Raises:
-            StoreError: STORE-03 or DISK-04, the store or a derived folder must be closed for its repair; a write
-                failed.
+            StoreError: STORE-03, DISK-04 or DISK-06, the store, a derived folder or the spool's journal must be closed
+                for its repair; a write failed.
         """
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._take_reports)
@@ -190,6 +190,7 @@ class SelfRepair:
         if stage == "pages":
             await self._check_files(partial(check_store_pages, self._data))
             await trio.to_thread.run_sync(opening_checks.require_intact, self._store.environment)
+            await trio.to_thread.run_sync(self._store.verify_journal)
             state.stage = Place().stage
         elif stage == "derived":
             await self._check_files(partial(check_derived_tables, self._data, self._runtime.name))

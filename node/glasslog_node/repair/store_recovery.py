@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import cast
 
 import lmdb
@@ -23,11 +24,22 @@ from glasslog_node.repair.derived_files import (
     locate_derived,
 )
 from glasslog_node.repair.file_checks import find_page_damage
+from glasslog_node.repair.file_watch import ChangedFileError
 from glasslog_node.repair.scrub_record import ScrubRecord
 from glasslog_store.damage import UnreadableLogError
-from glasslog_store.lmdb_environment import FULL_BYTES, LOCK_FILE, READERS_MAX, free_bytes, store_exists
+from glasslog_store.lmdb_environment import (
+    DATA_FILE,
+    FULL_BYTES,
+    LOCK_FILE,
+    READERS_MAX,
+    free_bytes,
+    store_errors,
+    store_exists,
+)
 from glasslog_store.rebuild import rebuild_store
+from glasslog_store.rollback_guard import has_used_guard
 from glasslog_store.schema import SCHEMA_VERSION
+from glasslog_store.spool_journal import JournalDamageError
 from glasslog_store.store import Store
 
 DAMAGE_CODES = ("STORE-03", "STORE-17")
@@ -56,18 +68,22 @@ class StoreRecovery:
         errors = list(_flatten(failure))
         of_store = next((error for error in errors if _is_store_damage(error)), None)
         derived = [error for error in errors if isinstance(error, DerivedDamageError)]
+        changed = [error for error in errors if isinstance(error, ChangedFileError | JournalDamageError)]
         try:
             if of_store is not None:
                 self._recover_store(cast("StoreError", of_store))
             elif derived:
                 self._count_restart(derived[0].fact)
                 self._discard(derived[0])
+            elif changed:
+                self._count_restart(changed[0].fact)
+                self._recover_file(changed[0])
             elif any(map(self._may_be_damage, errors)) and self._repair_files():
                 self._count_restart(str(errors[0]))
             else:
                 return False
         finally:
-            if of_store is not None or derived:
+            if of_store is not None or derived or changed:
                 self._record.save()
         return True
 
@@ -87,6 +103,15 @@ class StoreRecovery:
             self._rebuild(error.fact)
         elif isinstance(error, UnreadableLogError) or self._record.state.restarts > 1:
             self._record.begin(is_urgent=True)
+
+    def _recover_file(self, error: StoreError) -> None:
+        """Report a changed file, and delete a damaged journal. Opening the files again does the rest (S31)."""
+        self._log.warning("opening the node's files again", code=error.code, fact=error.fact)
+        self._record.note_damage(error.fact)
+        if isinstance(error, JournalDamageError):
+            self._log.warning("deleting the spool's journal, to write it again", path=str(error.path))
+            with store_errors("removing", error.path):
+                error.path.unlink(missing_ok=True)
 
     def _may_be_damage(self, error: Exception) -> bool:
         """Return whether damaged pages could have caused an error. They can make LMDB return almost anything."""
@@ -114,9 +139,11 @@ class StoreRecovery:
         """Check the files that the node maps, and repair them. Return whether any was damaged."""
         before = self._record.state.damage
         for folder in (locate_derived(self._data, suffix) for suffix in MAPPED_SUFFIXES):
-            if (fact := find_page_damage(folder)) is not None:
+            if (fact := "it is empty" if _is_empty(folder) else find_page_damage(folder)) is not None:
                 self._discard(DerivedDamageError(folder, fact))
-        if (fact := find_page_damage(self._data)) is not None:
+        if _is_empty(self._data) and has_used_guard(self._data):  # otherwise its creation was interrupted
+            self._rebuild(f"{self._data} was emptied")
+        elif (fact := find_page_damage(self._data)) is not None:
             self._rebuild(f"{self._data} is damaged: {fact}")
         elif store_exists(self._data):
             self._reopen()
@@ -140,6 +167,8 @@ class StoreRecovery:
         """
         if store.migrated_from is not None:
             self._log.info("migrated the store", from_version=store.migrated_from, to_version=SCHEMA_VERSION)
+        if store.was_journal_behind:
+            self._log.warning("wrote the spool's journal again, because it lacked the last commits", code="DISK-06")
         for what in store.repaired:
             fact = f"{self._data} was damaged: {what}"
             self._record.note_damage(fact)
@@ -159,8 +188,7 @@ class StoreRecovery:
         self._record.save()
         if not rebuilt.has_kept_state:
             discard_all(self._data)
-            step = "follow the runbook on a damaged disk (specs/guides/runbooks/damaged-disk.md)"
-            self._log.error("the node has forgotten its submissions, and fetches the log again", next=step)
+            self._log.error("too little of the store could be read, so the node fetches the log again")
         self._log.warning("rebuilt the store", old_store=str(rebuilt.set_aside), kept_state=rebuilt.has_kept_state)
 
     def _discard(self, error: DerivedDamageError) -> None:
@@ -177,6 +205,10 @@ class StoreRecovery:
             self._record.note_damage(f"{lock} was truncated")
             lock.unlink()
         return bool(short)
+
+
+def _is_empty(folder: Path) -> bool:
+    return store_exists(folder) and not (folder / DATA_FILE).stat().st_size
 
 
 def _flatten(error: Exception) -> Iterator[Exception]:

@@ -17,6 +17,7 @@ _FACTS = {
     Reason.AFTER_REJECTED: "an earlier entry of the same publisher was rejected",
     Reason.DAMAGED: "damaged on the node's disk",
     Reason.AFTER_DAMAGED: "an earlier entry, which may be the same publisher's, was damaged on the node's disk",
+    Reason.NOT_RESTORED: "missing from the copy of the log from which the node was restored",
 }
 _DAMAGED_STEP = "send the same submission with the same key again, which logs nothing twice"
 _NOT_AN_AUTHOR_STEP = (
@@ -127,7 +128,7 @@ def describe_rejection(state: SubmissionState, *, status: int = 410) -> RequestE
     step = None
     if Reason.NOT_AN_AUTHOR in reasons:
         step = _NOT_AN_AUTHOR_STEP
-    elif reasons <= {Reason.DAMAGED, Reason.AFTER_DAMAGED}:
+    elif reasons <= {Reason.DAMAGED, Reason.AFTER_DAMAGED, Reason.NOT_RESTORED}:
         step = _DAMAGED_STEP
     return RequestError("SUBMIT-12", fact, step, status=status, members={"rejected": state_value(state)["rejected"]})
 
@@ -140,6 +141,9 @@ def read_state(store: Store, author: str, submission: str, size: int) -> Submiss
     rejected = _group(found.rejected)
     if found.stage is not Stage.FINAL:
         return SubmissionState(submission, found.count, found.stage, found.entries, (), None, rejected)
+    tip = store.tip(author)
+    if tip is None or tip.next_entry < max(map(sum, found.entries)):  # the log is being fetched again (S29)
+        return SubmissionState(submission, found.count, Stage.SEALED, found.entries, (), None, rejected)
     runs = tuple(run for first, count in found.entries for run in _runs(store, author, first, count))
     covered = max(run.index + run.count for run in runs)
     published = covered <= size

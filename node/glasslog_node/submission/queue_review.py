@@ -49,6 +49,8 @@ async def review_queue(store: Store, author: Author | None, epoch: int) -> None:
     """
     if not store.spool_depth().unfinal:
         return
+    if store.spool_epoch() > epoch:  # the log is being fetched again, and this epoch's quotas are history (S29)
+        return
     if store.oldest_waiting_ms() is None:  # releases up to 0.6.0 did not record when they accepted an entry
         await await_commit(store.spool_date())
     if author is not None and author.item_bytes_max >= LEAF_BYTES_MAX:

@@ -6,6 +6,7 @@ group is one job.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import partial
@@ -17,7 +18,7 @@ from glasslog_store.spool import SpoolBatch, Submission
 from glasslog_store.store import Store
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Group:
     batches: list[SpoolBatch] = field(default_factory=list[SpoolBatch])
     commit: Future[list[Submission]] | None = None
@@ -25,13 +26,23 @@ class _Group:
 
 
 class SharedCommits:
-    """The writer of a node's submissions. ``unwritten`` counts the items that are accepted but not yet durable."""
+    """The writer of a node's submissions. ``unwritten`` counts the items that are accepted but not yet durable.
 
-    def __init__(self, store: Store) -> None:
+    ``on_abandoned`` is called once a batch is written whose caller has stopped waiting for it.
+    """
+
+    def __init__(self, store: Store, on_abandoned: Callable[[], None]) -> None:
+        self._on_abandoned = on_abandoned
+        self._abandoned = set[_Group]()
         self.unwritten = 0
         self._store = store
         self._next = _Group()
         self._is_writing = False
+
+    @property
+    def has_abandoned(self) -> bool:
+        """Whether a batch is still being written for which nobody waits."""
+        return bool(self._abandoned)
 
     async def spool(self, batch: SpoolBatch) -> Submission:
         """Return a batch's submission once it is on disk. If this is cancelled, the batch is still written.
@@ -46,7 +57,14 @@ class SharedCommits:
         self.unwritten += len(batch.items)
         if not self._is_writing:
             self._write_next()
-        await group.done.wait()
+        try:
+            await group.done.wait()
+        except trio.Cancelled:
+            if group.done.is_set():
+                self._on_abandoned()
+            else:
+                self._abandoned.add(group)
+            raise
         assert group.commit is not None, "a group is done only after its commit"
         submission = group.commit.result()[place]
         submission.require(batch.digest)
@@ -62,5 +80,8 @@ class SharedCommits:
         self._is_writing = False
         self.unwritten -= sum(len(batch.items) for batch in group.batches)
         group.done.set()
+        if group in self._abandoned:
+            self._abandoned.remove(group)
+            self._on_abandoned()
         if self._next.batches:
             self._write_next()

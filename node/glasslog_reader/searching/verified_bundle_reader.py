@@ -16,9 +16,9 @@ from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.ledger.block import Header
 from glasslog.ledger.entry import ENDING_START, HEADER_START, MEMBERSHIP_START, SIGNED_START, read_prefix
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.searching.bundle_cache import BundleCache
-from glasslog_reader.sources import Upstream
+from glasslog_reader.sources import DamagedLogError, SingleEntrySource, Upstream
 from glasslog_reader.sources.entry_reader import BlockPlace, SourceReader, read_published
 from glasslog_reader.sources.static_tiles import name_bundle, name_tile
 
@@ -48,10 +48,15 @@ class ProvedLog(SourceReader):
 
     A missing or altered file is OperatingError LOOKUP-02. If the reader ``is_listing``, it is ProtocolError MIRROR-01
     or TILE-03, and no bundle is kept on disk. The constructor also raises as ``read_published``.
+
+    With ``skipped``, the intact entries of a node's damaged bundle are returned. A damaged entry is empty, and its log
+    index is added to that set. A search is then incomplete, so no verdict may rest on it.
     """
 
-    def __init__(self, source: Upstream, *, is_listing: bool = False) -> None:
+    def __init__(self, source: Upstream, *, is_listing: bool = False, skipped: set[int] | None = None) -> None:
         super().__init__(source)
+        self._skipped = skipped
+        self._salvaged: dict[int, list[bytes]] = {}  # apart from the cache, whose bundles also serve as tiles
         self.note, self.parsed_note, self.checkpoint = read_published(source)
         self.origin, self.size = self.checkpoint.origin, self.checkpoint.size
         self._is_listing = is_listing
@@ -139,6 +144,9 @@ class ProvedLog(SourceReader):
             for number, leaves in batch.items():
                 if leaves is not None:
                     yield number, leaves
+                    continue
+                if self._skipped is not None:
+                    yield number, self._leaves_of(number)
                     continue
                 data = self._read_bundle(number)
                 if data is None or not self._is_proved(number, data) or may_match(data):
@@ -228,9 +236,36 @@ class ProvedLog(SourceReader):
         return None
 
     def _leaves_of(self, number: int) -> list[bytes]:
+        if number in self._salvaged:
+            return self._salvaged[number]
         if not self.is_cached(number):
             self.prefetch([number])
-        return self._bundles.get(number) or self._keep(number, self._read_bundle(number))
+        try:
+            return self._bundles.get(number) or self._keep(number, self._read_bundle(number))
+        except OperatingError as error:
+            is_damaged = isinstance(error, DamagedLogError) or error.code == "LOOKUP-02"
+            if self._skipped is None or not is_damaged or not isinstance(self._source, SingleEntrySource):
+                raise
+        self._salvaged[number] = self._salvage(number, self._source, self._skipped)
+        return self._salvaged[number]
+
+    def _salvage(self, number: int, source: SingleEntrySource, skipped: set[int]) -> list[bytes]:
+        """Read a bundle's entries one by one, and prove each by the tile of their hashes."""
+        width = tile_width(self.checkpoint.size, 0, number)
+        hashes = self._tile(0, number, width)
+        try:
+            self._prove(number, hashes)
+        except ProtocolError as error:
+            fact = f"{entries_path(number, width)} of {self._source.label} is damaged, and so are its hashes"
+            raise OperatingError("LOOKUP-02", fact) from error
+        leaves: list[bytes] = []
+        for position, index in enumerate(range(number * TILE_WIDTH, number * TILE_WIDTH + width)):
+            leaf = source.read_entry(index) or b""
+            if not hashes.startswith(merkle.hash_leaf(leaf), position * merkle.HASH_BYTES):
+                skipped.add(index)
+                leaf = b""
+            leaves.append(leaf)
+        return leaves
 
     def _read_bundle(self, number: int) -> bytes | None:
         return self._source.entries(number, tile_width(self.checkpoint.size, 0, number))
@@ -250,7 +285,7 @@ class ProvedLog(SourceReader):
         try:
             leaves = split_entries(data)
             if len(leaves) == width and not self._is_proved(number, data):
-                self._prove(number, leaves)
+                self._prove(number, merkle.hash_leaves(leaves))
                 self._proved[number] = blake3(data).digest()
         except ProtocolError as error:
             fact = f"{path} of {label} cannot be proved against the checkpoint: {error.fact}"
@@ -268,13 +303,13 @@ class ProvedLog(SourceReader):
     def _is_proved(self, number: int, data: bytes) -> bool:
         return number in self._proved and self._proved[number] == blake3(data).digest()
 
-    def _prove(self, number: int, leaves: list[bytes]) -> None:
+    def _prove(self, number: int, hashes: bytes) -> None:
         """Verify an entry bundle's inclusion by treating its Merkle root as one leaf of a tree with the log's root."""
         size, count = self.checkpoint.size, self.bundle_count
         path = merkle.inclusion_proof(
             number, count, lambda start, end: self._subtree_hash(start * TILE_WIDTH, min(end * TILE_WIDTH, size))
         )
-        merkle.verify_inclusion(number, count, merkle.root(merkle.hash_leaves(leaves)), path, self.checkpoint.root)
+        merkle.verify_inclusion(number, count, merkle.root(hashes), path, self.checkpoint.root)
 
     def _find(self, places: range, starts: tuple[bytes, ...]) -> int | None:
         if not places:

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from glasslog.audit.log_source import Source
 from glasslog.ledger.date_list import DateList
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read
 
 if TYPE_CHECKING:
@@ -53,6 +53,23 @@ class Upstream(Source, Protocol):
         Returns None if the source has no such index.
         """
         ...
+
+
+@runtime_checkable
+class SingleEntrySource(Protocol):
+    """A source that may serve an entry by itself, as a node does."""
+
+    def read_entry(self, index: int) -> bytes | None:
+        """Return a leaf, unverified; None if it is damaged.
+
+        Raises:
+            OperatingError: this copy serves no single entries, or cannot be read.
+        """
+        ...
+
+
+class DamagedLogError(OperatingError):
+    """A node has answered that a part of its log is damaged."""
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from time import monotonic
 
 from glasslog.codes import find_next_step
 from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.limits import LEAF_BYTES_MAX
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.page_settings import PAGE_BYTES_MAX, find_network
@@ -16,6 +17,7 @@ from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import Condense, HttpResponse, NoResponseError, blame_proxy
 from glasslog_host.http.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
 from glasslog_host.http.http_routes import hide_login
+from glasslog_reader.sources import DamagedLogError
 from glasslog_reader.sources.git_checkout import require_unaltered
 from glasslog_reader.sources.static_tiles import TlogSource, find_compression, name_bundle, name_tile
 
@@ -127,6 +129,20 @@ class LogAddress(TlogSource):
         fact = f"{url} answered with a web page{led} ({answer.page}), not with a file of a log"
         raise _refuse(fact, answer, "open the address in a browser to see the page")
 
+    def read_entry(self, index: int) -> bytes | None:
+        """See ``SingleEntrySource``."""
+        path = f"v1/entries/{index}"
+        url = f"{self.label}/{path}"
+        headers = {**_HEADERS, "accept": "application/cbor"}
+        with self._explaining_failure(url):
+            answer = self._pool.ask(path, size_max=LEAF_BYTES_MAX, headers=headers, ends=self._ends)
+        if answer.status == 200:
+            return answer.body
+        error = self._explain_status(url, answer)
+        if isinstance(error, DamagedLogError):
+            return None
+        raise error
+
     def stream(self, path: str, condense: Condense) -> bytes:
         """Return what ``condense`` makes of a file that is too large to keep. Raises as ``read``."""
         url = f"{self.label}/{path}"
@@ -139,7 +155,7 @@ class LogAddress(TlogSource):
     def _explain_status(self, url: str, answer: HttpResponse) -> OperatingError:
         if answer.status == 503 and f"({_DAMAGED})".encode() in answer.body:
             fact = f"{url} answered 503, because that part of the log is damaged on the node's disk"
-            return OperatingError("SOURCE-02", fact, find_next_step(_DAMAGED))
+            return DamagedLogError("SOURCE-02", fact, find_next_step(_DAMAGED))
         if answer.status != _BLOCKED:
             return _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
         others = ", ".join(self._other_copies[:_COPIES_NAMED])

@@ -156,6 +156,11 @@ class ReplicaFolder:
         with _report_corruption(self._leaves.environment.path):
             return self._leaves.entry_bundle(index, width)
 
+    def read_entry(self, index: int) -> bytes | None:
+        """See ``SingleEntrySource``."""
+        with _report_corruption(self._leaves.environment.path):
+            return self._leaves.entry(index)
+
     def tile(self, level: int, index: int, width: int) -> bytes | None:
         """Return the first ``width`` hashes of a tile, which never change as the tree grows."""
         with _report_corruption(self._leaves.environment.path):

@@ -3,6 +3,8 @@
 Each item has *names*, by which a later one can need it, and *needs*. An item that passes others takes along every
 earlier one whose name it needs. Only hashes of names are kept, 16 bytes each with the position, so that a queue of a
 million items fits in memory. A collision merely takes one more item along.
+
+A *work* is a release, a model, a pin, a dataset or a run: what a withdrawal can reach without naming it.
 """
 
 from __future__ import annotations
@@ -10,37 +12,42 @@ from __future__ import annotations
 import re
 from array import array
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator
-from enum import Enum
+from collections.abc import Callable, Collection, Iterable, Iterator
+from enum import Enum, auto
 from hashlib import sha256
+from itertools import compress
 from typing import Any, NamedTuple, cast
 
 import cbor2
 
 from glasslog.predicates.base import TYPE_PREFIX
-from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS
+from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, SOURCE, TENSORS
 
 _RELEASES = ("release", "model", "pin")
 _CONTENT = {"dataset": RECORDS, "training-run": HEAD, "training-segment": HEAD}
-_SOURCES_OF_DATASET = ("derivedFrom", "generatedBy")
+_WORKS = (*_RELEASES, "dataset", "training-run")
 _OF_PUBLISHERS = ("publisher", "publisher-keys", "relayed")
 _KINDS = "|".join(("withdrawal", "compromise-notice", *_RELEASES, *_CONTENT, *_OF_PUBLISHERS))
 _TYPE = re.compile(f"{re.escape(TYPE_PREFIX)}({_KINDS}):".encode())
 _PROTECTIVE_TYPE = re.compile(f"{re.escape(TYPE_PREFIX)}(withdrawal|compromise-notice|publisher)".encode())
+_WORK_TYPE = re.compile(f"{re.escape(TYPE_PREFIX)}({'|'.join(_WORKS)}):".encode())
 _HEXADECIMAL = re.compile("[0-9A-Fa-f]{64}")
+_DIGEST = re.compile(rb"\x58\x20(?=(.{32}))", re.DOTALL)  # in CBOR; matches may overlap, so none can hide another
+_DIGEST_TEXT = re.compile(rb"\x78\x40([0-9A-Fa-f]{64})")
 _MAP = 5  # the CBOR major type of a statement
 _DIGEST_BYTES = 32
 
-_BEFORE_WITHDRAWALS = b"before withdrawals"
-_WITHDRAWS = b"withdraws "
+_IS_WORK = b"work"
+_IS_WITHDRAWAL = b"withdrawal"
+_MENTIONS = b"mentions "
 _PUBLISHER = b"publisher "
 
 
 class Protection(Enum):
     """The kinds of item that protect readers. The first begin, because a member's withdrawal may need many items."""
 
-    NOTICE = b"notice"  # a compromise notice; a publisher's key set, suspension or withdrawal
-    WITHDRAWAL = b"withdrawal"
+    NOTICE = auto()  # a compromise notice; a publisher's key set, suspension or withdrawal
+    WITHDRAWAL = auto()
 
 
 class _Parsed(NamedTuple):
@@ -51,9 +58,14 @@ class _Parsed(NamedTuple):
 
 
 class DependencyIndex:
-    """The names of waiting items, which are added in the order of their positions. Several may share a position."""
+    """The names of waiting items, which are added in the order of their positions. Several may share a position.
+
+    ``reaches`` has, by a withdrawal's position, the digests of all that it may concern. A withdrawal that is not in
+    it may concern any release, model, pin, dataset or run.
+    """
 
     def __init__(self) -> None:
+        self.reaches: dict[int, frozenset[bytes]] = {}
         self._names = array("q")
         self._positions = array("Q")
 
@@ -63,10 +75,10 @@ class DependencyIndex:
         protection = None
         if _TYPE.search(item):
             parsed = _parse(item)
-            names += _list_names(parsed)
+            names += _list_names(parsed, item)
             protection = _classify(parsed)
-        if protection is not None:
-            names.append(protection.value)
+        if protection is Protection.WITHDRAWAL:
+            names.append(_IS_WITHDRAWAL)
         self._names.extend(map(hash, names))
         self._positions.extend([position] * len(names))
         return protection
@@ -76,25 +88,49 @@ class DependencyIndex:
         count = bisect_left(self._positions, position)
         del self._names[:count]
         del self._positions[:count]
+        self.reaches = {at: reach for at, reach in self.reaches.items() if at >= position}
 
-    def select(self, protection: Protection, read: Callable[[int], Iterable[bytes]]) -> list[int]:
-        """Return the positions of this kind's items and of all that they need, in order.
+    def find(self, digests: Iterable[bytes]) -> list[int]:
+        """Return the positions of the items with one of these IDs, and of the works that mention one of the digests."""
+        wanted = {hash(name) for digest in digests for name in (digest, _MENTIONS + digest)}
+        return list(dict.fromkeys(compress(self._positions, map(wanted.__contains__, self._names))))
+
+    def select(self, positions: Collection[int], read: Callable[[int], Iterable[bytes]]) -> list[int]:
+        """Return these positions and those of all that their items need, in order.
 
         ``read`` returns the items at a position.
         """
-        wanted = {hash(protection.value)}
+        wanted = {hash(_IS_WITHDRAWAL)}
+        concerned = set[bytes]()  # the digests of the selected works
+        chosen = set(positions)
         selected: list[int] = []
         for name, position in zip(reversed(self._names), reversed(self._positions), strict=True):
-            if name in wanted and position not in selected[-1:]:
-                selected.append(position)
-                for item in read(position):
-                    wanted.update(map(hash, _list_needs(_parse(item))))
+            if (name not in wanted and position not in chosen) or position in selected[-1:]:
+                continue
+            if name == hash(_IS_WITHDRAWAL) and position not in chosen and not self._concerns(position, concerned):
+                continue
+            selected.append(position)
+            for item in read(position):
+                parsed = _parse(item)
+                wanted.update(map(hash, _list_needs(parsed, self.reaches.get(position))))
+                if parsed.kind in _RELEASES or parsed.kind in _CONTENT:
+                    concerned.update([sha256(item).digest(), *_list_digests(parsed.statement)])
         return selected[::-1]
+
+    def _concerns(self, withdrawal: int, digests: set[bytes]) -> bool:
+        """Return whether a later work must not pass a withdrawal, which would then reach it too (Q14, VD2)."""
+        reach = self.reaches.get(withdrawal)
+        return bool(digests) if reach is None else not reach.isdisjoint(digests)
 
 
 def may_be_protective(data: bytes) -> bool:
     """Return whether any bytes mention a type that can protect readers, without decoding them."""
     return _PROTECTIVE_TYPE.search(data) is not None
+
+
+def may_be_work(data: bytes) -> bool:
+    """Return whether any bytes mention the type of a work, without decoding them."""
+    return _WORK_TYPE.search(data) is not None
 
 
 def is_protective(item: bytes) -> bool:
@@ -125,34 +161,41 @@ def _classify(parsed: _Parsed) -> Protection | None:
     return None
 
 
-def _list_names(parsed: _Parsed) -> Iterator[bytes]:
+def _list_names(parsed: _Parsed, item: bytes) -> Iterator[bytes]:
     """Yield an item's names, apart from its ID."""
-    if parsed.kind in _RELEASES or _has_sources(parsed):
-        yield _BEFORE_WITHDRAWALS
+    if parsed.kind in _WORKS:
+        yield _IS_WORK
+        # Searching the bytes is much faster than walking a long list of files, and can only find more.
+        mentioned = {*_DIGEST.findall(item), *(bytes.fromhex(text.decode()) for text in _DIGEST_TEXT.findall(item))}
+        yield from (_MENTIONS + digest for digest in mentioned)
+    if parsed.kind in _RELEASES:
+        yield from _list_subject_digests(parsed, TENSORS)
+        yield from _list_subject_digests(parsed, SOURCE)
+        yield from _list_titles(parsed)
     if parsed.kind in _CONTENT:
         yield from _list_subject_digests(parsed, _CONTENT[parsed.kind])
-    if parsed.kind == "withdrawal":
-        yield from (_WITHDRAWS + digest for digest in _list_digests(parsed.statement))
     yield from _list_publishers(parsed)
 
 
-def _has_sources(parsed: _Parsed) -> bool:
-    """Return whether readers may blame an item for following a withdrawal, which can name its source by another ID."""
-    if parsed.kind == "dataset":
-        return any(_get(parsed.statement, "predicate", field) for field in _SOURCES_OF_DATASET)
-    return parsed.kind == "training-run"
-
-
-def _list_needs(parsed: _Parsed) -> Iterator[bytes]:
-    """Yield the names of the items that must stay before this one."""
+def _list_needs(parsed: _Parsed, reach: frozenset[bytes] | None) -> Iterator[bytes]:
+    """Yield the names of the items that must stay before this one. ``reach`` matters only for a withdrawal."""
     # Whatever it cites, which includes a withdrawal's target. A result must follow its threshold, for example.
     yield from _list_digests(parsed.statement)
-    if parsed.kind == "withdrawal":
-        yield _BEFORE_WITHDRAWALS  # its effect on them depends on the order (Q14, VD2)
-    elif parsed.kind in _RELEASES or parsed.kind in _CONTENT:
-        # If it passed the withdrawal of the same digest, that would withdraw this correction too (Q14).
-        yield from (_WITHDRAWS + digest for digest in _list_digests(parsed.statement["subject"]))
+    # A withdrawal's effect on a work depends on their order (Q14, VD2), and a run must not seem to have ignored it.
+    if parsed.kind == "withdrawal" and reach is None:
+        yield _IS_WORK
+    elif parsed.kind == "withdrawal":
+        yield from (name for digest in reach or () for name in (digest, _MENTIONS + digest))
+    yield from _list_titles(parsed)  # of two releases of one version, the later is refused (VD5)
     yield from _list_publishers(parsed)  # readers credit a publisher's entries only in their order (PB6)
+
+
+def _list_titles(parsed: _Parsed) -> list[bytes]:
+    if parsed.kind != "release":
+        return []
+    predicate = parsed.statement.get("predicate")
+    names = (_get(parsed.statement["subject"][0], "name"), _get(predicate, "model", "name"))
+    return [f"release {name}@{_get(predicate, 'version')}".encode() for name in names if name is not None]
 
 
 def _list_publishers(parsed: _Parsed) -> list[bytes]:

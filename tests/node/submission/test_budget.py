@@ -145,17 +145,14 @@ class Item:
 
 def make_item(kind, choice, earlier, publishers):
     number = len(earlier)
-    releases = [item for item in earlier if item.kind in ("release", "model", "pin")]
     cited = [earlier[choice % number]] if earlier else []
     reference = identify(cited[0].statement if cited else note(0))
     records = bytes([choice % 2 + 1]) * 32
     if kind == "withdrawal":
-        # Its target may be a logged release of what a run starts from, and the run must not look as if it ignored that.
-        runs = [item for item in earlier if item.kind == "run"]
-        return Item(kind, withdraw(number, reference), cited + releases + runs)
+        return Item(kind, withdraw(number, reference), cited)  # test_passing.py tests what else it takes along
     if kind == "dataset withdrawal":
         uses = [item for item in earlier if item.records == records and item.kind != kind]
-        return Item(kind, withdraw(number, {RECORDS: records}), uses + releases, records=records)
+        return Item(kind, withdraw(number, {RECORDS: records}), uses, records=records)
     if kind == "dataset":
         # An earlier withdrawal must not reach its correction.
         corrected = [item for item in earlier if item.kind == "dataset withdrawal" and item.records == records]

@@ -248,10 +248,11 @@ def test_the_daily_limit_names_the_batch_that_stays_queued(lab, tmp_path, monkey
     with_api(lab.office, work)
 
 
-def test_damaged_entry_is_rejected_and_logged_once_when_its_submission_is_repeated(lab):
+def test_entry_that_is_damaged_and_not_in_the_journal_is_rejected_and_logged_once_when_it_is_repeated(lab):
     items = [statement(number) for number in range(3)]
     lab.submit("key", items)
     lab.office.close()
+    (lab.office.path.with_suffix(".spool") / "queue").unlink()
     file = lab.office.path / "data.mdb"
     file.write_bytes(file.read_bytes().replace(items[2], items[2][:-1] + b"?"))
     lab.office = Office.open(lab.office.path, lab.office.world)

@@ -28,6 +28,7 @@ from glasslog_node.config import load_config
 from glasslog_node.startup import validator_keys
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.operator_requests import OperatorRequests
+from glasslog_store.schema import META_SPOOL_LOSS
 from glasslog_store.spool import AdoptTip
 from glasslog_trials.bench.synthetic_log import (
     AUTHOR,
@@ -110,6 +111,8 @@ class PreparedLog:
         with Store.open(target) as store:  # the commit also flushes the copy, which would otherwise disturb the run
             tip = store.load().frontier.get(AUTHOR)
             store.commit([AdoptTip(AUTHOR, tip)] if is_author and tip is not None else [])
+            # The prepared entries never had keys, and a run must not measure the search for repeated ones (S30).
+            store.write_repair(lambda txn: txn.delete(META_SPOOL_LOSS, db=store.environment.db.meta))
 
 
 def prepare_log(cache: Path, shape: LogShape) -> PreparedLog:
