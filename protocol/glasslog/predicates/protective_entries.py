@@ -169,8 +169,7 @@ def _list_names(parsed: _Parsed, item: bytes) -> Iterator[bytes]:
         mentioned = {*_DIGEST.findall(item), *(bytes.fromhex(text.decode()) for text in _DIGEST_TEXT.findall(item))}
         yield from (_MENTIONS + digest for digest in mentioned)
     if parsed.kind in _RELEASES:
-        yield from _list_subject_digests(parsed, TENSORS)
-        yield from _list_subject_digests(parsed, SOURCE)
+        yield from _list_subject_digests(parsed, TENSORS, SOURCE)
         yield from _list_titles(parsed)
     if parsed.kind in _CONTENT:
         yield from _list_subject_digests(parsed, _CONTENT[parsed.kind])
@@ -208,8 +207,9 @@ def _list_publishers(parsed: _Parsed) -> list[bytes]:
     return [_PUBLISHER + identifier for identifier in identifiers]
 
 
-def _list_subject_digests(parsed: _Parsed, algorithm: str) -> Iterator[bytes]:
-    return _list_digests([_get(subject, "digest", algorithm) for subject in parsed.statement["subject"]])
+def _list_subject_digests(parsed: _Parsed, *algorithms: str) -> Iterator[bytes]:
+    digests = [subject["digest"] for subject in parsed.statement["subject"]]
+    return _list_digests([each[algorithm] for each in digests for algorithm in algorithms if algorithm in each])
 
 
 def _list_digests(value: object) -> Iterator[bytes]:

@@ -15,20 +15,19 @@ from itertools import batched, count
 from pathlib import Path
 
 import httpx2
-from hypothesis import find
 
 from glasslog.encoding.statement import encode_statement
+from glasslog.limits import BLOCK_BYTES_MAX
 from glasslog.predicates.base import Subject
 from glasslog.predicates.protective_entries import may_be_protective
-from glasslog.predicates.registry import PREDICATES
 from glasslog_host.keys.key_files import read_token
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_node.config import load_config
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from glasslog_trials.testnet import new_testnet
+from support import predicate_values
 from support.command_line import run_process
 from support.consortium import Consortium
-from support.predicate_values import predicates
 from support.published_models import save_model
 
 STALLED = 500
@@ -37,7 +36,7 @@ BATCH = 1_000
 
 def generate(varied):
     """Yield realistic trainings and releases, and after each of their attestations a small one of some type."""
-    examples = [find(predicates(kind), lambda _: True) for kind in PREDICATES]
+    examples = predicate_values.generate()
     examples = [each for each in examples if not may_be_protective(each.type_uri().encode()) and each.NAME != "relayed"]
     for number, attestation in zip(count(), varied):
         yield attestation
@@ -77,8 +76,9 @@ def stall(network, stack):
 
 def main(waiting):
     with tempfile.TemporaryDirectory() as name, chdir(name):
-        made = new_testnet(Path(name, "net"), validators=4, labs=1, time_ms=1_000)
-        with Consortium(Path(name, "net")) as network:
+        folder = Path(name, "net")
+        made = new_testnet(folder, validators=4, labs=1, time_ms=1_000, explorer=True, lab_quota_bytes=BLOCK_BYTES_MAX)
+        with Consortium(folder) as network:
             for member in (*network.validators, network.lab):
                 network.start(member)
             network.wait_for_epoch(2)
