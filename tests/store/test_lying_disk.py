@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 from dataclasses import replace
 from itertools import count
@@ -75,22 +76,37 @@ def test_a_table_that_cannot_be_found_is_not_replaced_by_an_empty_one(sample):
     require_whole(sample)
 
 
-def test_a_damaged_own_block_makes_the_store_lost_and_keeps_its_items(sample):
+@pytest.mark.parametrize("has_journal", [True, False])
+def test_a_damaged_own_block_makes_the_store_lost_and_keeps_its_items(sample, has_journal):
     with Store.open(sample.data) as store:
         block, queued = store.unfinal_blocks()[-1], store.spooled_batches(0)
     flip_everywhere(sample.file, block.header)
+    if not has_journal:
+        shutil.rmtree(sample.journal)
     with Store.open(sample.data) as store:
         assert store.lost_reason == "one of its own blocks was damaged"
-        assert block.ref not in [each.ref for each in store.unfinal_blocks()]
+        held = [each for each in store.unfinal_blocks() if each.ref == block.ref]
+        assert held == ([block] if has_journal else [])
         assert store.spooled_batches(0) == queued
 
 
-def test_envelopes_after_a_damaged_item_wait_for_their_sender_and_other_items_stay(sample):
+def test_a_damaged_item_is_taken_from_the_journal(sample):
+    with Store.open(sample.data) as store:
+        store.spool_submit(SpoolBatch(b"key", bytes(32), (b"will be damaged",))).result()
+        queued = store.spooled_batches(0)
+    flip_everywhere(sample.file, b"will be damaged")
+    with Store.open(sample.data) as store:
+        assert store.submission(b"key").rejected == {}
+        assert store.spooled_batches(0) == queued
+
+
+def test_envelopes_after_an_item_without_an_intact_copy_wait_for_their_sender_and_other_items_stay(sample):
     envelope = ENVELOPE_TYPE.encode()
     batch = SpoolBatch(b"key", bytes(32), (b"earlier " + envelope, b"will be damaged", b"later " + envelope, b"plain"))
     with Store.open(sample.data) as store:
         store.spool_submit(batch).result()
     flip_everywhere(sample.file, b"will be damaged")
+    flip_everywhere(sample.journal / "queue", b"will be damaged")
     with Store.open(sample.data) as store:
         reasons = {place: rejection.reason for place, rejection in store.submission(b"key").rejected.items()}
         assert reasons == {1: Reason.DAMAGED, 2: Reason.AFTER_DAMAGED}
@@ -225,6 +241,7 @@ def test_a_full_disk_stops_a_repair_which_goes_on_once_there_is_room(on_small_di
     sample = on_small_disk
     Fault("zeroed", "blocks", _find_root(sample, "blocks") * PAGE, bytes(PAGE)).inject(sample.file)
     rebuild_store(sample.data, sample.world.genesis, may_start_over=False)
+    shutil.rmtree(sample.journal)  # taking the spool from it would free enough pages for the repair
     with Store.open(sample.data) as store:
         filler = fill_disk(sample.folder, leaving=0)
         with pytest.raises(StoreError, match="STORE-05"):

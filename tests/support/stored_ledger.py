@@ -30,6 +30,6 @@ def remove_checksums(txn, db, version=1):
     txn.drop(db.copies, delete=False)
     txn.drop(db.checks, delete=False)
     for key in list(txn.cursor(db.meta).iternext(values=False)):
-        if key.startswith((schema.META_CHECKSUMS, schema.META_EPOCH_START)):
+        if key.startswith((schema.META_CHECKSUMS, schema.META_EPOCH_START, schema.META_JOURNALED)):
             txn.delete(key, db=db.meta)
     txn.put(schema.META_SCHEMA, schema.u64(version), db=db.meta)
