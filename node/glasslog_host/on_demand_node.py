@@ -169,6 +169,16 @@ def running_as_service(config: Path) -> Generator[None]:
         yield
 
 
+def take_free_lock(data: Path) -> BinaryIO | None:
+    """Lock ``data.running`` for a running node, if it is free because the file that the node had locked was deleted."""
+    with suppress(OperatingError), ExitStack() as stack:  # the node itself reports a folder that it cannot write
+        running = stack.enter_context(_open_lock(data, "running"))
+        if _lock(running):
+            stack.pop_all()
+            return running
+    return None
+
+
 def wait_until_unused(config: Path) -> BinaryIO:
     """Block until no command uses the node and it has published what it accepted. Return the lock that it must keep."""
     node = ConfiguredNode.read(config)

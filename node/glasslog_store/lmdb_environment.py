@@ -193,8 +193,11 @@ def is_current_version(txn: ReadTxn | WriteTxn, db: Databases) -> bool:
 
 
 def store_exists(path: Path) -> bool:
-    """Return whether ``path`` is an LMDB folder."""
-    return (path / DATA_FILE).is_file()
+    """Return whether ``path`` is an LMDB folder. An empty file is no store: LMDB would make a new one in it."""
+    file = path / DATA_FILE
+    with suppress(OSError):
+        return file.is_file() and file.stat().st_size > 0
+    return False
 
 
 def open_environment(

@@ -14,7 +14,6 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of, list_version
 from glasslog.claims.index.typed_attestation import Claim, key_title
 from glasslog.claims.index.withdrawals import is_for_cause, list_withdrawals
-from glasslog.codes import find_next_step
 from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
 from glasslog.gate.submission_check import GATE
@@ -62,6 +61,10 @@ REASONS: tuple[str, ...] = get_args(WithdrawalReason)
 _VERSIONS_LISTED = 10
 
 _AFTER_RESTORE = "; if a restore of the log lost your entries as a publisher, get a new signing key first"
+_DAMAGED_TARGET_STEP = (
+    "take its id from a proof, the output of publish or any copy of the log, and run glasslog attest withdrawal "
+    "--target ID --reason REASON --since DAY --wait; then follow specs/guides/runbooks/damaged-disk.md"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -264,7 +267,7 @@ def _plan_despite_damage(session: LogSession, text: str, request: _Request) -> _
     except OperatingError as error:
         if session.skipped and error.code == "WITHDRAW-02":
             caveat = f"unless that is among {_describe_damage(session.skipped)}"
-            error.reword(lambda fact: f"{fact}, {caveat}", lambda _step: find_next_step("DISK-03"))
+            error.reword(lambda fact: f"{fact}, {caveat}", lambda _step: _DAMAGED_TARGET_STEP)
         raise
     if not session.skipped:
         return plan

@@ -11,6 +11,7 @@ import signal
 import socket
 import threading
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -34,7 +35,8 @@ from glasslog_cli.output import (
 from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.client_errors import ClientError
-from glasslog_host.on_demand_node import running_as_service, wait_until_unused
+from glasslog_host.node_address import ConfiguredNode
+from glasslog_host.on_demand_node import running_as_service, take_free_lock, wait_until_unused
 from glasslog_host.version import read_version
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
@@ -46,6 +48,7 @@ if TYPE_CHECKING:
 
 Work = Callable[[NodeConfig], Awaitable[None]]
 PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
+_LOCK_SECONDS = 0.5
 WithParent = Annotated[bool, typer.Option("--with-parent", help="Stop when the parent process closes standard input.")]
 ScrubFlag = Annotated[
     bool,
@@ -152,15 +155,13 @@ def run(config: ServiceConfig, with_parent: WithParent = False, on_demand: OnDem
     """
 
     async def work(settings: NodeConfig) -> None:
-        from glasslog_node.startup import run_node
-
         if (received := take_fatal_signal()) is not None:
             await trio.to_thread.run_sync(_repair_after_signal, settings, received, abandon_on_cancel=True)
         if on_demand:
             await _run_until_unused(settings, config)
             return
         with running_as_service(config):
-            await run_node(settings, config)
+            await _run_locked(settings, config)
 
     arguments = ["node", "run", "--node", str(config.absolute())]
     if with_parent:
@@ -198,13 +199,30 @@ def _repair_after_signal(settings: NodeConfig, received: str) -> None:
         raise SystemExit(EXIT_BUG)
 
 
-async def _run_until_unused(settings: NodeConfig, config: Path) -> None:
+async def _run_locked(
+    settings: NodeConfig, config: Path, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+) -> None:
+    """Run a node. If commands start it on demand, keep the lock that shows them that it runs (storage.md, S31)."""
     from glasslog_node.startup import run_node
 
+    async def keep_lock(locks: ExitStack) -> None:
+        while True:
+            await trio.sleep(_LOCK_SECONDS)
+            if (lock := await trio.to_thread.run_sync(take_free_lock, settings.data)) is not None:
+                locks.enter_context(lock)
+
+    with ExitStack() as locks:
+        async with trio.open_nursery() as nursery:
+            if ConfiguredNode.read(config).is_on_demand:
+                nursery.start_soon(keep_lock, locks)
+            await run_node(settings, config, task_status=task_status)
+
+
+async def _run_until_unused(settings: NodeConfig, config: Path) -> None:
     # Nobody browses a node that runs for seconds, and attesting its index would add an entry to the log each time.
     explorer = settings.explorer.model_copy(update={"index": False})
     async with trio.open_nursery() as nursery:
-        await nursery.start(run_node, settings.model_copy(update={"explorer": explorer}), config)
+        await nursery.start(_run_locked, settings.model_copy(update={"explorer": explorer}), config)
         users = await trio.to_thread.run_sync(wait_until_unused, config, abandon_on_cancel=True)
         nursery.cancel_scope.cancel()
     users.close()  # only now may a waiting command start the next node

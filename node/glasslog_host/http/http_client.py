@@ -11,7 +11,7 @@ import logging
 import os
 import ssl
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
 from contextvars import ContextVar
 from functools import cached_property
@@ -99,6 +99,7 @@ class ConnectionPool:
         transport: httpx2.BaseTransport | None = None,
     ) -> None:
         self.received = 0
+        self.is_final: Callable[[HttpResponse], bool] | None = None  # tells ``ask`` not to retry a temporary status
         self._address = address
         self._is_secret = is_secret
         self._follows_redirects = follows_redirects and not address.startswith(UNIX_PREFIX)
@@ -139,7 +140,7 @@ class ConnectionPool:
                 answer = self.send(path, size_max=size_max, headers=headers, body=body, ends=ends, condense=condense)
             except BrokenOffError as error:
                 raise _TemporaryError(error, 0.0) from error
-            if answer.status not in TEMPORARY:
+            if answer.status not in TEMPORARY or (self.is_final is not None and self.is_final(answer)):
                 return answer
             asked = answer.retry_after or 0.0
             if asked <= RETRY_AFTER_SECONDS_MAX:

@@ -199,7 +199,7 @@ async def run_public(config: NodeConfig) -> None:
     if config.http.public_bind is None:
         raise OperatingError("HTTP-22", "http.public_bind is not configured")
     genesis = load_genesis(config.genesis)
-    audit = AuditLog(config.audit_folder / "public", config.http.audit_bytes_max)
+    audit = AuditLog(config.audit_folder / "public", config.http.audit_bytes_max, config.data.parent)
     with ExitStack() as listening:
         listener: socket.socket | None = None
         while True:  # once for each file of the store

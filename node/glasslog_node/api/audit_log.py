@@ -35,11 +35,15 @@ _KIND = ("token", "peer", "route", "status", "code")
 
 
 class AuditLog:
-    """A node's audit log. ``problem`` says why it cannot be written, and is None while it can."""
+    """A node's audit log. ``problem`` says why it cannot be written, and is None while it can.
 
-    def __init__(self, folder: Path, bytes_max: int) -> None:
+    It creates its folder unless the ``node_folder`` is gone. A new one would keep a moved one from being put back.
+    """
+
+    def __init__(self, folder: Path, bytes_max: int, node_folder: Path | None = None) -> None:
         self.problem: str | None = None
         self._folder = folder
+        self._node_folder = node_folder
         self._bytes_max = bytes_max
         self._buffers: dict[Stream, list[tuple[float, Record]]] = {"admin": [], "denials": [], "requests": []}
         self._lost = Counter[Stream]()
@@ -128,6 +132,8 @@ class AuditLog:
 
     def _append(self, path: Path, batch: Sequence[tuple[float, Record]]) -> None:
         if not self._folder.is_dir():
+            if self._node_folder is not None:
+                self._node_folder.stat()
             make_folder(self._folder, 0o700)
             sync_folder(self._folder.parent)
         if path.exists() and path.stat().st_size >= self._bytes_max:

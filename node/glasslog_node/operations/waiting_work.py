@@ -44,8 +44,11 @@ def explain_queue(oldest_seconds: float, rejected: RejectedTotal, now_ms: int) -
         fact = f"the oldest acknowledged submission has waited for {oldest_seconds / 60:.0f} min"
         yield Cause("SUBMIT-14", fact, find_next_step("SUBMIT-14"), blocks=False)
     if rejected.count and now_ms - rejected.latest_ms < REJECTED_SHOWN_MS:
-        fact = f"{rejected.count:,} of this node's acknowledged entries can no longer be logged"
-        step = "tell this node's clients to check their submissions: GET /v1/submissions/KEY lists the rejected entries"
+        fact = f"{rejected.count:,} of this node's acknowledged entries were rejected, and are not in the log"
+        step = (
+            "tell this node's clients to check their submissions: GET /v1/submissions/KEY lists the rejected entries, "
+            "and says whether to send them again"
+        )
         yield Cause("SUBMIT-12", fact, step, blocks=False)
 
 

@@ -43,7 +43,7 @@ _NICENESS = 15
 def find_page_damage(folder: Path) -> str | None:
     """Return what is wrong with the pages of an LMDB file that no process writes, without mapping it."""
     try:
-        if not store_exists(folder) or not (folder / DATA_FILE).stat().st_size:  # LMDB initialises an empty file
+        if not store_exists(folder):
             return None
         damage = find_damage(folder / DATA_FILE)
     except OSError as error:

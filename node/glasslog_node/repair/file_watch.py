@@ -33,8 +33,9 @@ class ChangedFileError(StoreError):
 class FileWatch:
     """The watch over one runtime's files. ``problem`` is what it cannot repair, for as long as that lasts.
 
-    ``derived`` are functions that return which of a derived folder's files has changed. ``check_settings`` raises
-    ``OperatingError`` unless the node could start, and is called when anything in ``settings`` has changed.
+    ``derived`` are functions that return which socket, or which file of a derived folder, has changed.
+    ``check_settings`` raises ``OperatingError`` unless the node could start, and is called when anything in
+    ``settings`` has changed.
     """
 
     def __init__(

@@ -34,6 +34,7 @@ _START = (
     "start the node: it repairs itself, as far as its peers and mirrors have the data. "
     "If it has tried, follow specs/guides/runbooks/damaged-disk.md"
 )
+_RESTORE = "restore it from every backup and mirror that you have: glasslog node restore COPY... --node FILE"
 
 type Finding = str | OperatingError  # what is well now, or what is not
 type SiteCheck = Callable[[NodeConfig], Awaitable[None]]
@@ -43,7 +44,8 @@ async def scrub_store(config: NodeConfig, check_site: SiteCheck, *, is_by_node: 
     """Scrub a node's store, and return what was found."""
     if not is_by_node and not store_exists(config.data):
         if has_used_guard(config.data):
-            return [OperatingError("STORE-02", f"the store at {config.data} is missing", _START)]
+            step = _START if config.network.peers or config.network.keys else _RESTORE
+            return [OperatingError("STORE-02", f"the store at {config.data} is missing or empty", step)]
         return [f"there is no store at {config.data} yet"]
     if not is_by_node:
         return await _scrub_here(config, check_site)

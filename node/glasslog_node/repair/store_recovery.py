@@ -208,7 +208,7 @@ class StoreRecovery:
 
 
 def _is_empty(folder: Path) -> bool:
-    return store_exists(folder) and not (folder / DATA_FILE).stat().st_size
+    return (folder / DATA_FILE).is_file() and not (folder / DATA_FILE).stat().st_size
 
 
 def _flatten(error: Exception) -> Iterator[Exception]:

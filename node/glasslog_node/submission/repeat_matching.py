@@ -7,7 +7,8 @@ is there already gets that entry's number instead of a second entry.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections import deque
+from collections.abc import Callable, Sequence
 from functools import cache, partial
 from hashlib import sha256
 
@@ -29,6 +30,29 @@ WAIT_SECONDS_MAX = 10.0  # of a submission, for the recovery and the index; enou
 _POLL_SECONDS = 0.1
 _PAGE = 1_000
 _REVIEW_BYTES = 4 << 20  # of waiting items, matched in one step
+_SEALED_TRIES_MAX = 50_000  # of one batch, beyond one pass over the sealed entries; they take under a second
+
+
+class _SealedSearch:
+    """The search for one batch's sealed items. A commitment depends on its entry's number, so no index has it.
+
+    Each item is tried from the entry after the last match, so a batch that is repeated as it was needs one pass.
+    """
+
+    def __init__(self, entries: dict[int, bytes], make_entry: Callable[[bytes, int], bytes]) -> None:
+        self._entries = deque(entries.items())
+        self._make_entry = make_entry
+        self._tries_left = len(entries) + _SEALED_TRIES_MAX
+
+    def find(self, item: bytes) -> int | None:
+        """Return the number of an item's entry."""
+        for _ in range(min(len(self._entries), self._tries_left)):
+            self._tries_left -= 1
+            number, entry = self._entries[0]
+            self._entries.rotate(-1)
+            if self._make_entry(item, number) == entry:
+                return number
+        return None
 
 
 class RepeatMatcher:
@@ -104,14 +128,13 @@ class RepeatMatcher:
 
     def _find_all(self, items: Sequence[bytes], numbers: range) -> dict[int, int]:
         list_candidates = cache(partial(self._list_candidates, numbers))  # many items may have the same subject
-        sealed: Iterator[tuple[int, bytes]] | None = None
+        sealed: _SealedSearch | None = None
         found: dict[int, int] = {}
         for place, item in enumerate(items):
             trio.from_thread.check_cancelled()
             if item.startswith(SEALED_ITEM):
-                # A commitment depends on its entry's number, so no index has it. Sealed items keep their order.
-                sealed = sealed or iter(self._list_sealed(numbers).items())
-                number = next((each for each, entry in sealed if self._make_entry(item, each) == entry), None)
+                sealed = sealed or _SealedSearch(self._list_sealed(numbers), self._make_entry)
+                number = sealed.find(item)
             else:
                 statement = None if item.startswith(SIGNED_START) else cbor2.loads(item)
                 _, subjects = derive_lookup_keys(item, statement)

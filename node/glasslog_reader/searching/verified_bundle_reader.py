@@ -56,6 +56,8 @@ class ProvedLog(SourceReader):
     def __init__(self, source: Upstream, *, is_listing: bool = False, skipped: set[int] | None = None) -> None:
         super().__init__(source)
         self._skipped = skipped
+        if skipped is not None and isinstance(source, SingleEntrySource):
+            source.expect_damage()
         self._salvaged: dict[int, list[bytes]] = {}  # apart from the cache, whose bundles also serve as tiles
         self.note, self.parsed_note, self.checkpoint = read_published(source)
         self.origin, self.size = self.checkpoint.origin, self.checkpoint.size

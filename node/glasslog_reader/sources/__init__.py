@@ -59,6 +59,10 @@ class Upstream(Source, Protocol):
 class SingleEntrySource(Protocol):
     """A source that may serve an entry by itself, as a node does."""
 
+    def expect_damage(self) -> None:
+        """Report damage at once from now on, and do not wait for its repair."""
+        ...
+
     def read_entry(self, index: int) -> bytes | None:
         """Return a leaf, unverified; None if it is damaged.
 

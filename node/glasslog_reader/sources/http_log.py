@@ -129,6 +129,10 @@ class LogAddress(TlogSource):
         fact = f"{url} answered with a web page{led} ({answer.page}), not with a file of a log"
         raise _refuse(fact, answer, "open the address in a browser to see the page")
 
+    def expect_damage(self) -> None:
+        """See ``SingleEntrySource``."""
+        self._pool.is_final = _is_damage
+
     def read_entry(self, index: int) -> bytes | None:
         """See ``SingleEntrySource``."""
         path = f"v1/entries/{index}"
@@ -153,7 +157,7 @@ class LogAddress(TlogSource):
         return answer.body
 
     def _explain_status(self, url: str, answer: HttpResponse) -> OperatingError:
-        if answer.status == 503 and f"({_DAMAGED})".encode() in answer.body:
+        if _is_damage(answer):
             fact = f"{url} answered 503, because that part of the log is damaged on the node's disk"
             return DamagedLogError("SOURCE-02", fact, find_next_step(_DAMAGED))
         if answer.status != _BLOCKED:
@@ -190,6 +194,10 @@ class LogAddress(TlogSource):
 def _may_miss(path: str) -> bool:
     """Return whether a file is optional: a partial tile, which the full tile replaces, or a side file."""
     return path != _CHECKPOINT and (".p/" in path or not path.startswith("tile/"))
+
+
+def _is_damage(answer: HttpResponse) -> bool:
+    return answer.status == 503 and f"({_DAMAGED})".encode() in answer.body
 
 
 def _describe_retry(answer: HttpResponse) -> str:

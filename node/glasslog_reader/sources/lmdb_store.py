@@ -156,6 +156,9 @@ class ReplicaFolder:
         with _report_corruption(self._leaves.environment.path):
             return self._leaves.entry_bundle(index, width)
 
+    def expect_damage(self) -> None:
+        """See ``SingleEntrySource``. Reading a store never waits."""
+
     def read_entry(self, index: int) -> bytes | None:
         """See ``SingleEntrySource``."""
         with _report_corruption(self._leaves.environment.path):

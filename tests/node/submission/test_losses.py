@@ -193,6 +193,18 @@ def test_each_item_is_logged_once_or_its_loss_is_reported(steps, slack):
                 assert entry == author._make_entry(item, decode_leaf(entry).seq)
 
 
+def test_sealed_items_are_recognised_in_another_order_and_among_new_ones(tmp_path):
+    with closing(Node(tmp_path)) as node:
+        node.submit(["sealed"] * 3)
+        node.drain()
+        node.lose(LOSSES["both"])
+        new = encode_item(bytes([9] * 32), bytes(32))
+        node.sent = {"other": [new, *reversed(node.sent["key-0"])]}
+        node.send("other")
+        node.drain()
+        assert node.count_logged() == Counter(node.sent["other"])
+
+
 def test_a_closed_block_survives_its_store_so_that_the_author_signs_no_other(tmp_path):
     with closing(Node(tmp_path)) as node:
         node.submit(["plain"])

@@ -10,6 +10,7 @@ import httpx2
 import pytest
 
 from glasslog_host.files.last_checkpoint import locate_last_checkpoint, read_last_size
+from glasslog_host.files.locks import is_held
 from glasslog_host.keys.key_files import Purpose, key_path, read_token
 from glasslog_node.config import load_config
 from glasslog_store import schema
@@ -78,7 +79,7 @@ def test_an_entry_that_no_copy_has_is_named_as_the_cause_and_a_withdrawal_stays_
         try:
             log.run("node", "status", "--wait", "--node", log.config)
             assert "DISK-03" in fail(log, "node", "check", "--scrub", "--node", log.config)
-            assert "damaged entries" in fail(log, "withdraw", "first-model@1", "--reason", "safety", "--yes")
+            assert "attest withdrawal --target" in fail(log, "withdraw", "first-model@1", "--reason", "safety", "--yes")
             withdrawn = log.run("withdraw", "second-model@1", "--reason", "safety", "--yes")
             assert "Withdrew second-model@1" in withdrawn
             assert "once the log is repaired" in withdrawn
@@ -89,7 +90,7 @@ def test_an_entry_that_no_copy_has_is_named_as_the_cause_and_a_withdrawal_stays_
     assert "Already withdrew" in log.run("withdraw", "second-model@1", "--reason", "safety", "--yes")  # from the folder
 
 
-@pytest.mark.parametrize("lost", ["data/data.mdb", "data", "data.mark", "data.spool", "data/lock.mdb"])
+@pytest.mark.parametrize("lost", ["data/data.mdb", "data", "data.mark", "data.spool", "data/lock.mdb", "admin.sock"])
 def test_a_file_that_is_deleted_under_the_node_is_put_back(tmp_path, lost):
     log = init_log(tmp_path)
     path = log.folder / lost
@@ -106,6 +107,27 @@ def test_a_file_that_is_deleted_under_the_node_is_put_back(tmp_path, lost):
     assert len(log.run_json("log", "list", "--type", LOAD_TYPE)["entries"]) == 2
     wait_until(lambda: not log.list_nodes())
     log.run("audit", "--log", log.folder / "data", "--policy", log.policy, "--log-only")
+
+
+def test_a_node_locks_again_if_its_lock_is_deleted(tmp_path):
+    log = init_log(tmp_path)
+    with running_node(log):
+        (log.folder / "data.running").unlink()
+        wait_until(lambda: is_held(log.folder / "data.running"))
+
+
+def test_an_emptied_store_is_reported_as_lost_and_restored_from_a_mirror(tmp_path):
+    log = init_log(tmp_path)
+    log.run("log", "submit", write_statement(log, "before"), "--key", "before", "--wait")
+    log.run("log", "mirror", "export", tmp_path / "mirror")
+    wait_until(lambda: not log.list_nodes())
+    file = log.folder / "data/data.mdb"
+    file.write_bytes(b"")
+    assert "node restore" in fail(log, "node", "check", "--scrub", "--node", log.config)
+    assert "VOTE-12" in fail(log, "node", "run", "--node", log.config)
+    assert file.read_bytes() == b""
+    log.run("node", "restore", tmp_path / "mirror", "--node", log.config, "--yes")
+    assert log.run_json("log", "submit", write_statement(log, "before"), "--key", "before", "--wait")["repeated"]
 
 
 def test_a_node_without_one_of_its_keys_acknowledges_nothing_until_it_is_back(tmp_path):
