@@ -124,8 +124,10 @@ def test_a_backup_refuses_a_damaged_entry_and_a_stopped_node_is_told_to_repair_i
     checked = run_process("node", "check", "--scrub", "--node", network.config(victim))
     assert (checked.returncode, "WRONG  scrub: STORE-17" in checked.stdout) == (2, True), checked
 
+    earlier = len(network.read_log(victim))
     network.start(victim)
-    network.wait(lambda: any("repaired damage" in line for line in network.read_log(victim)[-8:]), "repaired")
+    for event in ("repaired damage", "a scrub has ended"):  # or else this scrub may find the next damage too
+        network.wait(lambda event=event: any(event in line for line in network.read_log(victim)[earlier:]), event)
     flip_text(network.data(victim) / "data.mdb", b"first2-7 score 41")
     checked = run_process("node", "check", "--scrub", "--node", network.config(victim))
     assert "ok     scrub: found: " in checked.stdout
