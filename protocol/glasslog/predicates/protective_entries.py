@@ -11,7 +11,8 @@ from __future__ import annotations
 
 import re
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
+from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from enum import Enum, auto
 from hashlib import sha256
@@ -21,7 +22,7 @@ from typing import Any, NamedTuple, cast
 import cbor2
 
 from glasslog.predicates.base import TYPE_PREFIX
-from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, SOURCE, TENSORS
+from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, SOURCE, STATEMENT, TENSORS
 
 _RELEASES = ("release", "model", "pin")
 _CONTENT = {"dataset": RECORDS, "training-run": HEAD, "training-segment": HEAD}
@@ -36,6 +37,7 @@ _DIGEST = re.compile(rb"\x58\x20(?=(.{32}))", re.DOTALL)  # in CBOR; matches may
 _DIGEST_TEXT = re.compile(rb"\x78\x40([0-9A-Fa-f]{64})")
 _MAP = 5  # the CBOR major type of a statement
 _DIGEST_BYTES = 32
+_MODEL_NAMES_MAX = 4_096  # a release seldom comes long after its model attestation
 
 _IS_WORK = b"work"
 _IS_WITHDRAWAL = b"withdrawal"
@@ -68,6 +70,9 @@ class DependencyIndex:
         self.reaches: dict[int, frozenset[bytes]] = {}
         self._names = array("q")
         self._positions = array("Q")
+        self._model_names = OrderedDict[object, object]()  # of the latest model attestations, by ID
+        self._rivals = array("q")  # the names that releases need, because they may have the same name and version
+        self._rival_positions = array("Q")
 
     def add(self, position: int, item: bytes) -> Protection | None:
         """Add a valid item, and return its kind if it protects readers."""
@@ -75,6 +80,10 @@ class DependencyIndex:
         protection = None
         if _TYPE.search(item):
             parsed = _parse(item)
+            if parsed.kind == "model":
+                self._note_model(names[0], parsed)
+            if parsed.kind == "release":
+                names += self._add_release(position, parsed)
             names += _list_names(parsed, item)
             protection = _classify(parsed)
         if protection is Protection.WITHDRAWAL:
@@ -83,11 +92,41 @@ class DependencyIndex:
         self._positions.extend([position] * len(names))
         return protection
 
+    def _note_model(self, identifier: bytes, parsed: _Parsed) -> None:
+        self._model_names[identifier] = _get(parsed.statement, "predicate", "name")
+        if len(self._model_names) > _MODEL_NAMES_MAX:
+            self._model_names.popitem(last=False)
+
+    def _add_release(self, position: int, parsed: _Parsed) -> list[bytes]:
+        """Note which releases must stay before this one, and return its names for that.
+
+        Of two releases of one name and version, the later is refused (VD5). The name is the model attestation's, and a
+        release need not repeat it. One whose name is unknown may be the rival of any release of its version.
+        """
+        predicate = parsed.statement.get("predicate")
+        cited = next(_list_digests(_get(predicate, "model", "digest", STATEMENT)), None)
+        name = self._model_names.get(cited) or _get(predicate, "model", "name")
+        version = _get(predicate, "version")
+        of_version = f"version {version}".encode()
+        unnamed = f"unnamed {version}".encode()
+        title = unnamed if name is None else f"release {name}@{version}".encode()
+        rivals = [of_version] if name is None else [title, unnamed]
+        self._rivals.extend(map(hash, rivals))
+        self._rival_positions.extend([position] * len(rivals))
+        return [of_version, title]
+
+    def _list_rivals(self, position: int) -> Iterable[int]:
+        positions = self._rival_positions
+        return self._rivals[bisect_left(positions, position) : bisect_right(positions, position)]
+
     def forget_before(self, position: int) -> None:
         """Drop the items before a position."""
         count = bisect_left(self._positions, position)
         del self._names[:count]
         del self._positions[:count]
+        count = bisect_left(self._rival_positions, position)
+        del self._rivals[:count]
+        del self._rival_positions[:count]
         self.reaches = {at: reach for at, reach in self.reaches.items() if at >= position}
 
     def find(self, digests: Iterable[bytes]) -> list[int]:
@@ -110,6 +149,7 @@ class DependencyIndex:
             if name == hash(_IS_WITHDRAWAL) and position not in chosen and not self._concerns(position, concerned):
                 continue
             selected.append(position)
+            wanted.update(self._list_rivals(position))
             for item in read(position):
                 parsed = _parse(item)
                 wanted.update(map(hash, _list_needs(parsed, self.reaches.get(position))))
@@ -170,7 +210,6 @@ def _list_names(parsed: _Parsed, item: bytes) -> Iterator[bytes]:
         yield from (_MENTIONS + digest for digest in mentioned)
     if parsed.kind in _RELEASES:
         yield from _list_subject_digests(parsed, TENSORS, SOURCE)
-        yield from _list_titles(parsed)
     if parsed.kind in _CONTENT:
         yield from _list_subject_digests(parsed, _CONTENT[parsed.kind])
     yield from _list_publishers(parsed)
@@ -185,16 +224,7 @@ def _list_needs(parsed: _Parsed, reach: frozenset[bytes] | None) -> Iterator[byt
         yield _IS_WORK
     elif parsed.kind == "withdrawal":
         yield from (name for digest in reach or () for name in (digest, _MENTIONS + digest))
-    yield from _list_titles(parsed)  # of two releases of one version, the later is refused (VD5)
     yield from _list_publishers(parsed)  # readers credit a publisher's entries only in their order (PB6)
-
-
-def _list_titles(parsed: _Parsed) -> list[bytes]:
-    if parsed.kind != "release":
-        return []
-    predicate = parsed.statement.get("predicate")
-    names = (_get(parsed.statement["subject"][0], "name"), _get(predicate, "model", "name"))
-    return [f"release {name}@{_get(predicate, 'version')}".encode() for name in names if name is not None]
 
 
 def _list_publishers(parsed: _Parsed) -> list[bytes]:

@@ -15,6 +15,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
+from glasslog_api.withdraw.release import REASONS
 from glasslog_node.submission import withdrawal_reach
 from glasslog_node.submission.backlog import Backlog, BlockShape
 from glasslog_node.submission.request_body_parser import batch_of
@@ -33,7 +34,7 @@ from verdict.log_writer import LogWriter
 from verdict.pin_generator import make_pinned_log
 
 FAMILY = FAMILIES[0]
-SEEDS = range(int(os.environ.get("GLASSLOG_LIVES", "12")))
+SEEDS = sorted({*range(int(os.environ.get("GLASSLOG_LIVES", "12"))), 42, 89})  # those two release one version twice
 
 
 def reorder(folder, logged, waiting, *, is_indexed=True, is_final=True):
@@ -120,13 +121,31 @@ class Lab:
         contents = replace(get_download(download).listed, **changes)
         return self.attest(record.Release(self.attest(record.Model(name, contents)), name, contents))
 
-    def withdraw(self, target):
-        return self.attest(record.Withdrawal(record.Reference(record.MODEL, id=target), "safety"))
+    def withdraw(self, target, reason="safety"):
+        return self.attest(record.Withdrawal(record.Reference(record.MODEL, id=target), reason))
 
     def list_first(self, folder, logged, **options):
         """Return the places of the statements that go first, if so many have left the queue."""
         order, count = reorder(folder, self.statements[:logged], self.statements[logged:], **options)
         return [logged + place for place in order[:count]]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", SEEDS)
+def test_passing_changes_no_verdict_among_releases_of_the_same_weights(tmp_path, seed):
+    """The generated logs seldom have a withdrawal behind another release of its target's weights."""
+    lab, numbers, releases = Lab(), random.Random(seed), []
+    for number in range(12):
+        if releases and numbers.random() < 0.3:
+            lab.withdraw(numbers.choice(releases), numbers.choice(REASONS))
+        else:
+            download = f"{FAMILY}-{numbers.choice('123')}-{numbers.choice(['plain', 'renamed'])}"
+            releases.append(lab.release(f"model-{number}", download))
+    cut = numbers.randrange(6)
+    logged, waiting = lab.statements[:cut], lab.statements[cut:]
+    order, _ = reorder(tmp_path, logged, waiting)
+    earlier = [(LAB, statement) for statement in logged]
+    assert judge(earlier, LAB, waiting, order) == judge(earlier, LAB, waiting, range(len(waiting)))
 
 
 @pytest.mark.parametrize("options", [{}, {"is_indexed": False}, {"is_final": False}], ids=str)
