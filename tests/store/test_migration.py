@@ -408,6 +408,7 @@ def test_a_queued_item_that_differs_from_its_check_before_a_rollback_is_rejected
 
 def test_an_impossible_submission_gets_no_copy(old):
     key, _ = change_row(old.data, "submissions", b"", 32)  # its position
+    shutil.rmtree(old.journal)
     with Store.open(old.data) as store:
         assert list(store.repaired) == ["the record of a submission"]
         assert store.submission(key) is None

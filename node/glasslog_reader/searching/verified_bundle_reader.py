@@ -18,9 +18,9 @@ from glasslog.ledger.entry import ENDING_START, HEADER_START, MEMBERSHIP_START, 
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.searching.bundle_cache import BundleCache
-from glasslog_reader.sources import DamagedLogError, SingleEntrySource, Upstream
+from glasslog_reader.sources import SingleEntrySource, Upstream
 from glasslog_reader.sources.entry_reader import BlockPlace, SourceReader, read_published
-from glasslog_reader.sources.static_tiles import name_bundle, name_tile
+from glasslog_reader.sources.static_tiles import DamagedLogError, name_bundle, name_tile
 
 if TYPE_CHECKING:
     from glasslog.audit.tile_check import TrustedTiles

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from glasslog.audit.log_source import Source
 from glasslog.ledger.date_list import DateList
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_read
 
 if TYPE_CHECKING:
@@ -70,10 +70,6 @@ class SingleEntrySource(Protocol):
             OperatingError: this copy serves no single entries, or cannot be read.
         """
         ...
-
-
-class DamagedLogError(OperatingError):
-    """A node has answered that a part of its log is damaged."""
 
 
 @contextmanager

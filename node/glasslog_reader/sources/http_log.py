@@ -17,9 +17,8 @@ from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import Condense, HttpResponse, NoResponseError, blame_proxy
 from glasslog_host.http.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
 from glasslog_host.http.http_routes import hide_login
-from glasslog_reader.sources import DamagedLogError
 from glasslog_reader.sources.git_checkout import require_unaltered
-from glasslog_reader.sources.static_tiles import TlogSource, find_compression, name_bundle, name_tile
+from glasslog_reader.sources.static_tiles import DamagedLogError, TlogSource, find_compression, name_bundle, name_tile
 
 _NEXT = "check the address and try again, or use a local copy of the log"
 _MISSING = (403, 404, 410)  # buckets that forbid listing answer 403 for a missing file

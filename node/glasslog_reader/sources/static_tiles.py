@@ -24,7 +24,7 @@ from glasslog.errors import ProtocolError
 from glasslog.ledger.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, hand_over_path
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read
 from glasslog_reader.sources.git_checkout import require_unaltered
 
@@ -53,6 +53,10 @@ def name_bundle(size: int, index: int) -> tuple[str, int]:
 def name_tile(size: int, level: int, index: int) -> tuple[str, int]:
     """Return the path and size limit of a tile in a log of ``size`` leaves."""
     return tile_path(level, index, tile_width(size, level, index)), TILE_BYTES
+
+
+class DamagedLogError(OperatingError):
+    """A node has answered that a part of its log is damaged."""
 
 
 class TlogSource(ABC):

@@ -67,6 +67,7 @@ def rows() -> Parts:
                 with txn.cursor(getattr(environment.db, database)) as cursor:
                     found |= {f"{database}/{bytes(key).hex()}": bytes(value) for key, value in cursor}
         environment.close()
+    del found[f"meta/{schema.META_JOURNALED.hex()}"]  # a flag of the node's spool, which has no byte to change
     return found
 
 
@@ -89,6 +90,7 @@ def audit_rows(parts: Parts) -> str:
 READ_FROM = {"blocks": 4, "heights": 8, "meta/published": 8}  # the numbers before that are the node's own
 PUBLISHED = f"meta/{b'published'.hex()}"
 NODE_S_OWN = ("chains", "indices", "meta/finalize", "meta/floor", "meta/generation", "meta/genesis", "notes")
+NODE_S_OWN += ("meta/spool-epoch",)
 CHECKS = ("meta/checksums", "meta/epoch-start/")  # only the node compares its rows with these (storage.md, S21)
 SCHEMA = f"meta/{b'schema'.hex()}"
 
