@@ -33,7 +33,7 @@ PURE = {
     "decimal", "enum", "fractions", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math",
     "operator", "re", "string", "struct", "textwrap", "tomllib", "types", "typing", "unicodedata", "zlib",
     "_hashlib",  # names the type of what hashlib makes
-    "cbor2", "cryptography", "nacl",
+    "cbor2", "cryptography", "nacl", "phonenumbers",
     "glasslog",
 }  # fmt: skip
 # The tables of codes and of sentences are files beside their modules, and read as these are.

@@ -13,7 +13,8 @@ from functools import cache, lru_cache, partial
 from typing import Literal, NamedTuple
 
 # The kind of secret that a field name suggests. A ``key`` may also be a lookup key, and a ``token`` a tokenizer's.
-type Role = Literal["password", "secret", "token", "key"]
+# A ``telephone`` number is no credential: telephone_numbers.py recognises it.
+type Role = Literal["password", "secret", "token", "key", "telephone"]
 _compile = cache(re.compile)  # for long patterns, which most commands never need
 
 
@@ -325,7 +326,7 @@ def _is_secret(name: str) -> bool:
 def _fits(role: Role, value: str) -> bool:
     """Return whether a value looks like the kind of secret that its field name suggests."""
     value = value.strip()
-    if len(value) < 4 or _compile(_REFERENCE).fullmatch(value):
+    if role == "telephone" or len(value) < 4 or _compile(_REFERENCE).fullmatch(value):
         return False
     if role == "password":
         return _compile(_PLACEHOLDER).fullmatch(value) is None

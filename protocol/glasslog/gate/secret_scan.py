@@ -1,6 +1,6 @@
-"""Scan all field names and texts of a value for keys, tokens and passwords (V15).
+"""Scan all field names and texts of a value for keys, tokens, passwords and telephone numbers (V15).
 
-JSON, base64 and percent-encoding inside a text are decoded and scanned too, to a depth of three.
+JSON, base64 and percent-encoding inside a text are decoded and scanned for credentials too, to a depth of three.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Any, cast
 
 from glasslog.gate.credential_patterns import Credential, Role, may_hold_secret, names_secret, redact
 from glasslog.gate.rejections_and_waivers import Place
+from glasslog.gate.telephone_numbers import is_telephone_number, list_candidates, names_telephone
 from glasslog.limits import CBOR_DEPTH_MAX
 
 _DEPTH_MAX = 3
@@ -68,9 +69,12 @@ class _Harmless:
 _HARMLESS = _Harmless()
 
 
-def search(value: object, place: Place = ()) -> Iterator[tuple[Place, Credential]]:
-    """Return every suspected key, token or password in a value, with its path."""
-    scan = _Scan(place, _DEPTH_MAX)
+def search(value: object, place: Place = (), *, is_public: bool = False) -> Iterator[tuple[Place, Credential]]:
+    """Return every suspected key, token or password in a value, with its path.
+
+    If the value ``is_public``, as an attestation is and a replay kit is not, telephone numbers are reported too.
+    """
+    scan = _Scan(place, _DEPTH_MAX, is_public=is_public)
     scan.search(value, "", None)
     return iter(scan.found)
 
@@ -83,12 +87,13 @@ def search_text(text: str, role: Role | None = None) -> Credential | None:
 class _Scan:
     """A scan of one value, which adds its secrets to ``found``. Encoded texts are decoded ``depth`` more times."""
 
-    __slots__ = ("_depth", "_path", "found")
+    __slots__ = ("_depth", "_is_public", "_path", "found")
 
-    def __init__(self, place: Place, depth: int) -> None:
+    def __init__(self, place: Place, depth: int, *, is_public: bool = False) -> None:
         self.found: list[tuple[Place, Credential]] = []
         self._path = [*place]  # of the current value; a tuple for each value would double the time
         self._depth = depth
+        self._is_public = is_public
 
     def search(self, value: object, name: str, role: Role | None) -> None:
         """Scan the value of the field ``name``; ``role`` is the kind of secret that the name suggests."""
@@ -100,14 +105,23 @@ class _Scan:
             self._search_fields(cast("Mapping[object, object]", value), name)
 
     def _search_text(self, text: str, role: Role | None) -> None:
-        if role is None and not may_hold_secret(text):
-            return  # this test costs less than remembering the text
         if (text if role is None else (text, role)) in _HARMLESS.texts:
             return
-        if credentials := _search_text(text, role, self._depth):
-            self._add(credentials, text)
-        elif self._depth == _DEPTH_MAX:
+        candidates = list_candidates(text, is_labelled=role == "telephone")
+        if role is None and not candidates and not may_hold_secret(text):
+            return  # these tests cost less than remembering the text
+        if self._judge(text, role, candidates):
             _HARMLESS.add_text(text, role)
+
+    def _judge(self, text: str, role: Role | None, candidates: list[str]) -> bool:
+        """Add the findings in a text, and return whether every other scan would find it harmless too."""
+        credentials = _search_text(text, role, self._depth)
+        if candidates and self._is_public and any(map(is_telephone_number, candidates)):
+            credentials.append(Credential("a telephone number"))  # last, so that the others keep their waivers
+        if credentials:
+            self._add(credentials, text)
+            return False
+        return self._depth == _DEPTH_MAX and (self._is_public or not candidates)
 
     def _search_items(self, items: list[Any], name: str, role: Role | None) -> None:
         path = self._path
@@ -153,14 +167,13 @@ class _Scan:
     def _read_name(self, fields: Mapping[Any, Any], name: str, parent: str) -> tuple[str, Role | None]:
         """Move to a field and scan its name. Return what names its value, and the role that this suggests."""
         self._path[-1] = name
-        if credentials := _search_text(name, None, self._depth):
-            self._add(credentials, name)
+        is_harmless = self._judge(name, None, list_candidates(name))
         if name in _VALUE_NAMES:
             stated = next((fields[key] for key in _TITLES if key in fields), None)
             title = stated if isinstance(stated, str) else name
-            return title, names_secret(title, parent)
-        role = names_secret(name, parent)
-        if not credentials and self._depth == _DEPTH_MAX and name not in _JWK_SECRETS:  # those depend on their map
+            return title, _find_field_role(title, parent)
+        role = _find_field_role(name, parent)
+        if is_harmless and name not in _JWK_SECRETS:  # those depend on their map
             _HARMLESS.add_name(name, parent, role)
         return name, role
 
@@ -169,6 +182,13 @@ class _Scan:
         place, digest = tuple(self._path), sha256(text.encode(errors="surrogatepass")).hexdigest()
         for number, credential in enumerate(credentials):
             self.found.append((place, credential._replace(identity=f"{digest}/{number}")))
+
+
+def _find_field_role(name: str, parent: str) -> Role | None:
+    role = names_secret(name, parent)
+    if role is None and names_telephone(name):
+        return "telephone"
+    return role
 
 
 def _find_argument_role(items: list[object], index: int) -> Role | None:
@@ -235,7 +255,7 @@ def format_path(place: Place) -> str:
 
 def format_field_name(name: str) -> str:
     """Format a field name for one line: truncated if it is long, hidden if it looks like a secret."""
-    if len(name) > _NAME_SEARCHED_MAX or search_text(name) is not None:
+    if len(name) > _NAME_SEARCHED_MAX or any(search(name, is_public=True)):
         return "(a name that is not shown)"
     shown = name if name.isprintable() else ascii(name)[1:-1]
     return shown if len(shown) <= _STEP_CHARACTERS_MAX else f"{shown[:_STEP_CHARACTERS_MAX]}…"

@@ -21,7 +21,7 @@ from glasslog.encoding.lenient_cbor import decode_wellformed
 from glasslog.encoding.statement import Statement, check_statement, decode_statement, from_json
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
-from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
+from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search
 from glasslog.limits import CBOR_DEPTH_MAX
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
@@ -154,7 +154,7 @@ def _check_text(kind: TextKind, check_form: _Check, value: Value, path: str, fau
     if len(faults) > earlier or kind.objection is None or not isinstance(value, str):
         return
     objection = kind.objection(value)
-    if objection is not None and search_text(value) is not None:
+    if objection is not None and any(search(value, is_public=True)):
         faults.append(Fault("GATE-03", path, f"{path} is not {kind.what}"))
     elif objection is not None:
         faults.append(Fault("GATE-03", path, f"{path} is {value[:60]!r}, which is not {kind.what} ({objection})"))
@@ -162,7 +162,8 @@ def _check_text(kind: TextKind, check_form: _Check, value: Value, path: str, fau
 
 def _describe_invalid(error: DecodeError, value: Value, path: str) -> Fault:
     """Return the fault for a value's validation error, whose message is replaced if it could quote a secret."""
-    return Fault("GATE-01", path, f"{path} is invalid" if any(search(value)) else error.fact)
+    is_sensitive = any(search(value, is_public=True))
+    return Fault("GATE-01", path, f"{path} is invalid" if is_sensitive else error.fact)
 
 
 def _check_digests(fields: Map, path: list[Any], faults: list[Fault]) -> None:
@@ -242,7 +243,7 @@ def find_statement_faults(statement: Statement) -> list[Fault]:
 
 
 def _check_secrets(value: object, place: Place = ()) -> Iterator[Fault]:
-    for found_at, found in search(value, place):
+    for found_at, found in search(value, place, is_public=True):
         shown = f" ({found.begins}…)" if found.begins else ""
         where = format_path(found_at)
         yield Fault("GATE-05", where, f"{where} looks like {found.kind}{shown}", 0, make_waiver(where, found.identity))
