@@ -306,6 +306,7 @@ COMMANDS: Words = {
             "restore": ("Restore a lost store from a backup, node or mirror.", ".node.restore:restore"),
             "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
             "archive": ("Move old entries to cheaper storage.", ".node.backup_and_archive:archive"),
+            "withhold": ("Obey an order to stop storing and serving one entry.", ".node.withhold:withhold"),
             "token": (
                 "Manage a node's named API tokens.",
                 {

@@ -35,6 +35,7 @@ from glasslog.ledger.entry import (
     read_prefix,
 )
 from glasslog.ledger.independence import EpochLabels
+from glasslog.ledger.stub import STUB_START
 from glasslog.ledger.timestamps import Date
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
@@ -48,6 +49,7 @@ from glasslog_reader.searching.log_entry import is_publisher
 from glasslog_reader.searching.verified_bundle_reader import ProvedLog
 from glasslog_reader.sources import Upstream
 
+WITHHELD_ENTRY = "withheld entry"
 _ENTRIES = STATEMENT_START, SEALED_START, SIGNED_START
 _PREDICATE_TYPE = codec.encode("predicateType")
 _FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {
@@ -87,7 +89,9 @@ class ListedEntry:
 
     @cached_property
     def kind(self) -> str:
-        """The entry's predicate type, or ``SEALED_ENTRY`` or ``SIGNED_STATEMENT``."""
+        """The entry's predicate type, or ``SEALED_ENTRY``, ``SIGNED_STATEMENT`` or ``WITHHELD_ENTRY``."""
+        if self.leaf.startswith(STUB_START):
+            return WITHHELD_ENTRY
         if self.checked is not None:
             return str(self._statement["predicateType"])
         if not self.leaf.startswith(STATEMENT_START):
@@ -113,7 +117,9 @@ class ListedEntry:
 
     @property
     def subjects(self) -> Sequence[Subject]:
-        """The entry's subjects; none for a sealed entry."""
+        """The entry's subjects; none for a sealed or withheld entry."""
+        if self.kind == WITHHELD_ENTRY:
+            return ()
         if self.leaf.startswith(STATEMENT_START):
             return read_subjects(self._statement)
         claims = (
@@ -124,8 +130,8 @@ class ListedEntry:
 
     @property
     def id(self) -> bytes | None:
-        """The statement's id, which `log prove` accepts too; None for a sealed entry."""
-        if self.leaf.startswith(SEALED_START):
+        """The statement's id, which `log prove` accepts too; None for a sealed or withheld entry."""
+        if self.leaf.startswith((SEALED_START, STUB_START)):
             return None
         if self.checked is not None and self.checked.entry is not None:
             return self.checked.entry.id
@@ -225,6 +231,10 @@ def _list_logged(
                 return
             if leaf.startswith(HEADER_START):
                 author = _follow(leaf, at, firsts)
+            elif leaf.startswith(STUB_START):  # it may be of any kind
+                if not selection.authors or log.identify_stub(at)[0] in selection.authors:
+                    date = None if ending is None else followers.date(at, ending.time)
+                    yield ListedEntry(at, leaf, log.identify_stub(at)[0], date, labels)
             elif leaf.startswith(_ENTRIES):
                 by = author or ("" if leaf.startswith(SIGNED_START) else read_prefix(leaf)[1])
                 if selection.authors and by not in selection.authors:

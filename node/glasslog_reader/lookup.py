@@ -25,10 +25,12 @@ from typing import TYPE_CHECKING
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import TRANSITIONS_MAX, merge_bundles
+from glasslog.crypto.merkle import hash_leaf
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.ledger.entry import MEMBERSHIP_START, SEALED_START, STATEMENT_START
+from glasslog.ledger.stub import STUB_START, hash_stored_leaves
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
@@ -80,6 +82,7 @@ class Lookup:
         trusted: The epochs from the trust policy's to the present one, and the verified head; None without a policy.
         source: The log's files.
         witnessed: What the trust policy's witnesses cosigned. The search ends at their checkpoint (N8).
+        withheld: The stubs that searches have met. One that may match a search is LOOKUP-05, unless it is restated.
         omitted: What searches left out of other authors' attestations because there were too many, in sentences.
     """
 
@@ -113,6 +116,7 @@ class Lookup:
         self._bundles = DatedBundles(self._log)
         unindexed_max = None if connections is None else UNINDEXED_MAX
         self._raw = RawSearch(self._log, self._index, self.source.label, policy, unindexed_max=unindexed_max)
+        self.withheld = self._raw.withheld
         self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
         self._end: int | None = None
         self._added: Sequence[Entry] = ()
@@ -197,7 +201,7 @@ class Lookup:
                 named, _ = whole.plan(wide)
                 if len(named) <= self._expected:
                     self._tables[wide] = EntryTable(whole.stream(wide), self._raw.parse)
-        if (table := self._tables[wide]) is None:
+        if (table := self._tables[wide]) is None or self._log.stubs:  # a table knows nothing of stubs
             return None
         admitted = [each for each in table.select(query) if self._admit(query, each.author_key, each.index, each.leaf)]
         return self._adjust(admitted, query)
@@ -275,7 +279,7 @@ class Lookup:
         in its predicate, under any algorithm name. ``types`` are predicate classes or type URIs.
 
         Raises:
-            OperatingError: LOOKUP-01 to LOOKUP-03, the result would be incomplete; SOURCE-nn, the log cannot be read.
+            OperatingError: LOOKUP-01 to -03 or -05, the result would be incomplete; SOURCE-nn, the log cannot be read.
         """
         unique, roles = frozenset(digests), SUBJECT_ROLES if subjects_only else DIGEST_ROLES
         return self.search(Query(unique, roles, types=_list_uris(types), author=author)) if unique else []
@@ -363,13 +367,17 @@ class Lookup:
 
     def has_envelopes(self) -> bool:
         """Return whether the log may have a publisher's attestation. Errors as ``find``."""
-        named, unindexed = self._raw.plan(query := Query(types=_ENVELOPES))
-        return bool(named) or any(self._raw.select(query, unindexed))
+        named, unindexed = self._raw.plan(query := Query(types=_ENVELOPES, skips_withheld=True))
+        if named or any(self._raw.select(query, unindexed)):
+            return True
+        return any(entry.stub.envelope for entry in self.withheld.list_explained())
 
     def find_sealed(self, author: str, commitment: bytes) -> int | None:
         """Return the log index of a member's first sealed entry with this commitment. Errors as ``find``."""
         bundles = self._limit(*self._raw.plan(Query(frozenset([commitment]), frozenset([Role.ID]))))
         for number, leaves in self._log.read_bundles(sorted(bundles)):
+            if number in self._log.stubs:  # no validator confirms the stub of a sealed entry
+                self.withheld.meet(number, Query(author=author, skips_withheld=True))
             for index, leaf in enumerate(leaves, number * TILE_WIDTH):
                 if leaf.startswith(SEALED_START + codec.encode(author)) and leaf[-ID_BYTES:] == commitment:
                     self._log.read_signed(index)
@@ -387,17 +395,23 @@ class Lookup:
         return [self._publishers.credit(entry) for entry in found]
 
     def leaf(self, index: int) -> bytes:
-        """Return a proved leaf, only to compare its bytes; empty beyond the checkpoint. Errors as ``find``."""
+        """Return a proved leaf or stub, only to compare it; empty beyond the checkpoint. Errors as ``find``."""
         return self._log.entry(index) or b""
+
+    def has_leaf(self, index: int, leaf: bytes) -> bool:
+        """Return whether this is the leaf at a log index, even if the copy withholds it. Errors as ``find``."""
+        return hash_stored_leaves([self.leaf(index)]) == hash_leaf(leaf)
 
     def entry(self, index: int) -> Entry | None:
         """Return the attestation at a log index; None if there is none. Errors as ``find``.
 
         Unlike a search, this also marks a rejected admission or key set.
         """
-        if not self.leaf(index).startswith(STATEMENT_START):
-            return None
-        entry = self._raw.parse(index, self._log.read_signed(index))
+        leaf, entry = self.leaf(index), None
+        if leaf.startswith(STUB_START):
+            entry = self.withheld.read(index)
+        elif leaf.startswith(STATEMENT_START):
+            entry = self._raw.parse(index, self._log.read_signed(index))
         return None if entry is None else self._publishers.credit(entry)
 
     def publisher(self, name_or_id: str | bytes) -> PublisherRecord | None:
@@ -485,11 +499,12 @@ class Lookup:
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
 
     def list_bundles(self, entries: Iterable[Entry]) -> tuple[Bundle, ...]:
-        """Return the bundles of these entries as a proof file has them. Raises as ``bundle``."""
+        """Return the bundles of these entries as a proof file has them, except withheld ones. Raises as ``bundle``."""
         with as_operating():
             return merge_bundles(
                 self._bundles.build(entry.index) if entry.credit is None else self.bundle(entry.index)
                 for entry in entries
+                if entry.stub is None
             )
 
     def extends(self, size: int, root: bytes) -> bool:

@@ -16,6 +16,7 @@ from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
 from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.ledger.stub import STUB_START
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
@@ -96,7 +97,7 @@ class SeenLog:
         if not self._files:
             return
         searched, found = self._collect(authors)
-        indices = [index for index in objecting if index < self._lookup.size]
+        indices = [index for index in objecting if index < self._lookup.size and not self._is_stub(index)]
         found += self._read_withdrawals(indices)
         self._collected += found
         last = max(indices, default=None)
@@ -110,6 +111,10 @@ class SeenLog:
                         break
                 except OperatingError:  # such as a read-only home folder
                     break
+
+    def _is_stub(self, index: int) -> bool:
+        """Return whether a leaf is withheld, so that its bytes can be neither remembered nor compared."""
+        return self._lookup.leaf(index).startswith(STUB_START)
 
     def _list_written(self) -> list[StateFile]:
         return [file for file in self._files if os.path.lexists(file.path)]
@@ -133,7 +138,8 @@ class SeenLog:
         if lookup.size < state.size:
             leaves = [(at, sha256(bytes.fromhex(leaf)).hexdigest()) for at, leaf, _ in state.entries]
             for index, digest in (*leaves, state.models.get(self._model, (-1, ""))):
-                if size <= index < lookup.size and sha256(lookup.leaf(index)).hexdigest() != digest:
+                is_comparable = size <= index < lookup.size and not self._is_stub(index)
+                if is_comparable and sha256(lookup.leaf(index)).hexdigest() != digest:
                     self._refuse_fork(file, state, f"at log index {index}")
         return data, state
 
@@ -181,7 +187,9 @@ class SeenLog:
         if objection is not None and objection[0] > state.models.get(self._model, (-1, ""))[0]:
             state.models = dict([*state.models.items(), (self._model, objection)][-_MODELS_KEPT:])
         state.searched |= {author: max(lookup.size, state.searched.get(author, 0)) for author in searched}
-        added = {entry.index: encode_entry(entry) for entry in found if entry.disowned_at is None}
+        added = {
+            entry.index: encode_entry(entry) for entry in found if entry.disowned_at is None and entry.stub is None
+        }
         state.entries = _keep_newest(added | {each[0]: each for each in state.entries})
 
 

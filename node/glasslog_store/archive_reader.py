@@ -14,9 +14,9 @@ from functools import lru_cache
 from pathlib import Path
 from threading import Thread
 
-from glasslog.crypto.merkle import hash_leaves
 from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog.errors import DecodeError
+from glasslog.ledger.stub import hash_stored_leaves
 from glasslog.limits import LEAF_BYTES_MAX
 from glasslog_host.files.file_io import describe_os_error, open_plain
 from glasslog_host.shell_commands import format_command
@@ -96,7 +96,7 @@ class Archive:
         raise ArchiveError("ARCHIVE-01", fact, "check its disk or network connection, then try again")
 
     def _access[T](self, index: int, operation: Callable[[Path], T]) -> T:
-        path = self.folder / entries_path(index)
+        path = locate_tile(self.folder, index)
         try:
             return operation(path)
         except FileNotFoundError:
@@ -115,13 +115,19 @@ class Archive:
             raise ArchiveError("ARCHIVE-01", fact, "check its disk, and that this user may read it") from error
 
 
+def locate_tile(folder: Path, index: int) -> Path:
+    """Return the file of an archived entry tile, which has another path if it has stubs (WH8)."""
+    path, with_stubs = folder / entries_path(index), folder / entries_path(index, has_stubs=True)
+    return with_stubs if not os.path.lexists(path) and os.path.lexists(with_stubs) else path
+
+
 def match_tile(bundle: bytes, hashes: bytes) -> list[bytes] | None:
     """Return the leaves of an entry tile, or None if they do not match ``hashes``."""
     try:
         leaves = split_entries(bundle)
     except DecodeError:
         return None
-    return leaves if len(leaves) == TILE_WIDTH and hash_leaves(leaves) == hashes else None
+    return leaves if len(leaves) == TILE_WIDTH and hash_stored_leaves(leaves) == hashes else None
 
 
 def _read_file(path: Path) -> bytes:

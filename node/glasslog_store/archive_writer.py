@@ -10,30 +10,29 @@ from __future__ import annotations
 import errno
 import os
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.crypto.checkpoint import Checkpoint
-from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, join_entries, split_entries
 from glasslog.ledger.entry import Genesis, decode_leaf
 from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import cannot_write, sync_folder
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
-from glasslog_store import migration, opening_checks, own_rows, schema
+from glasslog_store import opening_checks, schema
 from glasslog_store.archive_reader import Archive
+from glasslog_store.bundle_files import name_bundle_file, replace_bundle
 from glasslog_store.finalized_log_reader import Ledger, find_final
-from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
-    ALL_NAMES,
     DATA_FILE,
     FULL_BYTES,
-    Database,
     Environment,
     ReadTxn,
+    WriteTxn,
     check_room,
     free_bytes,
     lock_unopened,
@@ -41,6 +40,7 @@ from glasslog_store.lmdb_environment import (
     store_errors,
 )
 from glasslog_store.store import own_store
+from glasslog_store.store_rewrite import list_databases, rewrite_store
 from glasslog_store.verified_reader import VerifiedLedger
 
 _STAGING = ".archiving"
@@ -122,15 +122,23 @@ def _write_tiles(store: VerifiedLedger, folder: Path, size: int, progress: Calla
     """Write the missing tiles, sync them all and verify each from disk; return the number written."""
     files, archive = LogFolder(folder), Archive(folder, size, store.leaf_hashes)
     _require_same_log(store, files)
-    folders = {folder.parent}
+    folders, is_locked = {folder.parent}, False
+    withheld = {index // TILE_WIDTH for index in store.orders.read()}
     with ExitStack() as stack:
         for index in range(size // TILE_WIDTH):
             name = entries_path(index)
-            if not os.path.lexists(folder / name):
-                bundle = store.entry_bundle(index) or b""
-                if not files.written:  # lock only to write: a complete mirror may be read-only
-                    stack.enter_context(files.locked())
-                files.write(name, bundle)
+            if index in withheld or not os.path.lexists(folder / name):
+                leaves = store.orders.apply(index * TILE_WIDTH, split_entries(store.entry_bundle(index) or b""))
+                has_bytes = os.path.lexists(folder / name)  # a mirror of another node has what this one withholds
+                name = name_bundle_file(index, leaves)
+                if has_bytes or not os.path.lexists(folder / name):
+                    if not is_locked:  # lock only to write: a complete mirror may be read-only
+                        stack.enter_context(files.locked())
+                        is_locked = True
+                    if has_bytes:
+                        replace_bundle(files, index, leaves)
+                    else:
+                        files.write(name, join_entries(leaves))
             _flush(folder / name)
             archive.read(index)
             folders.update(folder / parent for parent in Path(name).parents)
@@ -164,7 +172,7 @@ def _require_room(store: Ledger, size: int) -> None:
     source = store.environment
     needed, page = FULL_BYTES, source.env.stat()["psize"]
     with source.read() as txn, txn.cursor(source.db.blocks) as bodies:
-        for name, database in _list_databases(source):
+        for name, database in list_databases(source):
             if name != "blocks":
                 pages = txn.stat(database)
                 needed += (pages["branch_pages"] + pages["leaf_pages"] + pages["overflow_pages"]) * page
@@ -184,7 +192,7 @@ def _is_below(txn: ReadTxn, source: Environment, key: bytes, body: memoryview, s
 
 
 def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
-    """Copy every row except the entries of blocks below ``size``. LMDB's own copy would leave pages sparse."""
+    """Copy every row except the entries of blocks below ``size``."""
     source = store.environment
     moved = 0 if store.archived is None else store.archived.moved_bytes
     founding = store.locate(0)
@@ -202,46 +210,10 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
         moved += len(entries)
         return schema.body_value(header, b"")
 
-    with closing(open_environment(staging, create=True)) as copy, source.read() as txn:
-        for name, database in _list_databases(source):
-            with txn.cursor(database) as cursor:
-                rows = (
-                    (bytes(key), strip_entries(txn, bytes(key), row) if name == "blocks" else row)
-                    for key, row in cursor
-                )
-                count = _append(copy, getattr(copy.db, name), rows)
-            if count != txn.stat(database)["entries"]:
-                raise StoreError("STORE-03", f"{source.path}: some rows of {name} are unreadable or out of order")
-        with store_errors("writing", staging), copy.env.begin(write=True) as writing:
-            writing.put(schema.META_ARCHIVE, schema.ArchiveValue(size, moved, folder).encode(), db=copy.db.meta)
-            own_rows.renew_in_copy(writing, copy.db, is_verified=own_rows.read_checksums(txn, source) is not None)
-        if damaged := migration.add_checksums(copy) + migration.finish(copy):
-            step = "start the node once, which repairs this, and then run the command again"
-            raise StoreError("STORE-03", f"{source.path} is damaged: something is wrong with {damaged[0]}", step)
+    def name_archive(txn: WriteTxn, copy: Environment) -> None:
+        txn.put(schema.META_ARCHIVE, schema.ArchiveValue(size, moved, folder).encode(), db=copy.db.meta)
 
-
-def _list_databases(source: Environment) -> Iterator[tuple[str, Database]]:
-    """Yield the store's databases. Fails on an unknown one, which a rewrite would lose."""
-    with store_errors("reading", source.path), source.env.begin() as txn, txn.cursor() as cursor:
-        names = [key.decode(errors="replace") for key, _ in cursor]
-    for name in names:
-        if name not in ALL_NAMES:
-            raise StoreError("STORE-01", f"{source.path} has a database {name!r} that this version does not know")
-        yield name, getattr(source.db, name)
-
-
-def _append(copy: Environment, database: Database, rows: Iterator[tuple[bytes, bytes | memoryview]]) -> int:
-    """Append sorted rows, a few megabytes per transaction; return the number written."""
-    count, taken = 0, CHUNK_BYTES
-    while taken >= CHUNK_BYTES:
-        taken = 0
-        with store_errors("writing", copy.path), copy.env.begin(write=True) as txn:
-            for key, value in rows:
-                count += txn.put(key, value, append=True, db=database)
-                taken += len(key) + len(value)
-                if taken >= CHUNK_BYTES:
-                    break
-    return count
+    rewrite_store(source, staging, strip_entries, name_archive)
 
 
 def _put_in_place(staging: Path, data: Path) -> None:

@@ -19,11 +19,13 @@ from glasslog.crypto.tiles import TILE_WIDTH, entries_path, join_entries, split_
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import Header, Ref, decode_header_leaf
 from glasslog.ledger.entry import HeightEnd, decode_leaf, encode_leaf
+from glasslog.ledger.stub import find_stubs, hash_stored_leaves
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import write_durably
 from glasslog_host.files.node_owner import make_folder
 from glasslog_store import schema, spool_checks
-from glasslog_store.archive_reader import match_tile
+from glasslog_store.archive_reader import locate_tile, match_tile
+from glasslog_store.bundle_files import name_bundle_file
 from glasslog_store.damage import LogDamageError, UnreadableLogError
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.leaf_reader import seek
@@ -158,16 +160,37 @@ class LogRepair:
         self._write(lambda txn: txn.put(key, schema.body_value(body.header, body.entries), db=self._db.blocks))
         return decode_header_leaf(body.header)[0]
 
+    def fetch_entry(self, index: int, leaf_hash: bytes) -> bytes:
+        """Return the entry that a stub of this store replaces."""
+        place = self._verified().locate(index)
+        assert place is not None, "the store has the stub"
+        assert place.ref is not None, "an entry is in a block"
+        for body in self._others.find_block(place.ref):
+            if is_block(place.ref, body):
+                return split_entries(body.entries)[place.position]
+        for leaves in self._others.find_leaves(index, index + 1):
+            if merkle.hash_leaves(leaves) == leaf_hash:
+                return leaves[0]
+        raise self._lacks(f"entry {index}", range(index, index + 1))
+
+    def _withhold(self, start: int, leaves: list[bytes]) -> list[bytes]:
+        """Return fetched leaves with the node's own stubs. Nobody vouches for any other, so it is made invalid."""
+        orders = self._store.orders
+        own = {order.stub for order in orders.read().values()}
+        foreign = {at for at, stub in find_stubs(leaves).items() if stub not in own}
+        return orders.apply(start, [b"" if at in foreign else leaf for at, leaf in enumerate(leaves)])
+
     def _fetch_block(self, ref: Ref, header_index: int) -> BlockBody:
         for body in self._others.find_block(ref):
             if is_block(ref, body):
-                return body
+                entries = split_entries(body.entries)
+                return BlockBody(body.header, join_entries(self._withhold(header_index - len(entries), entries)))
         for headers in self._others.find_leaves(header_index, header_index + 1):
             if len(headers) == 1 and sha256(headers[0]).digest() == ref.hash:
                 count = decode_header_leaf(headers[0])[0].count
                 for entries in self._others.find_leaves(header_index - count, header_index):
-                    body = BlockBody(headers[0], join_entries(entries))
-                    if is_block(ref, body):
+                    body = BlockBody(headers[0], join_entries(self._withhold(header_index - count, entries)))
+                    if is_block(ref, body, is_stored=True):
                         return body
                 break
         raise self._lacks(f"block {ref.seq} of {ref.author}", range(header_index, header_index + 1))
@@ -279,7 +302,7 @@ class LogRepair:
             return
         yield self._hash_stored_leaves(index)
         for leaves in self._list_other_leaves(index):
-            yield merkle.hash_leaves(leaves)
+            yield hash_stored_leaves(leaves)
 
     def _hash_children(self, level: int, index: int, *, from_leaves: bool) -> bytes:
         roots: list[bytes] = []
@@ -299,10 +322,10 @@ class LogRepair:
         plain = Ledger(self._store.environment)
         with suppress(StoreError, ProtocolError, OSError):
             if plain.archived is not None and index * TILE_WIDTH < plain.archived.size:
-                bundle = (plain.archived.folder / entries_path(index)).read_bytes()
+                bundle = locate_tile(plain.archived.folder, index).read_bytes()
             else:
                 bundle = plain.entry_bundle(index) or b""
-            return merkle.hash_leaves(split_entries(bundle))
+            return hash_stored_leaves(split_entries(bundle))
         return b""
 
     # --- the archive (S15) ------------------------------------------------------------------------
@@ -313,12 +336,13 @@ class LogRepair:
         assert archived is not None, "only a store with an archive has such files"
         hashes = self._verified().leaf_hashes(index)
         for leaves in self._list_other_leaves(index):
-            bundle = join_entries(leaves)
-            if match_tile(bundle, hashes) is not None:
-                path = archived.folder / entries_path(index)
+            if match_tile(join_entries(leaves), hashes) is not None:
+                path = archived.folder / name_bundle_file(index, leaves)
                 with store_errors("writing", path):
                     make_folder(path.parent)
-                    write_durably(path, bundle)
+                    write_durably(path, join_entries(leaves))
+                    if find_stubs(leaves):  # a damaged file there would be read first
+                        (archived.folder / entries_path(index)).unlink(missing_ok=True)
                 return
         first = index * TILE_WIDTH
         raise self._lacks(f"the archived file {entries_path(index)}", range(first, first + TILE_WIDTH))
@@ -327,7 +351,8 @@ class LogRepair:
         """Yield what the leaves of a tile may be: by each mirror, and by the peers' blocks."""
         start = index * TILE_WIDTH
         end = (index + 1) * TILE_WIDTH
-        yield from self._others.find_leaves(start, end)
+        for leaves in self._others.find_leaves(start, end):
+            yield self._withhold(start, leaves)
         with suppress(StoreError, ProtocolError):
             yield self._assemble_leaves(start, end)
 

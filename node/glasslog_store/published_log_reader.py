@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from glasslog.bundle.builder import make_bundle, make_dated_bundle, read_epoch_history
-from glasslog.crypto.tiles import TILE_WIDTH, TilePath, tile_width
+from glasslog.crypto.tiles import TILE_WIDTH, TilePath, join_entries, split_entries, tile_width
 from glasslog.errors import ProtocolError
+from glasslog.ledger.stub import find_stubs
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog_host.errors import RequestError
 from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.withholding_orders import WithholdingOrders
 
 
 def make_transition_proof(store: Ledger, epoch: int) -> bytes | None:
@@ -23,6 +25,10 @@ def make_transition_proof(store: Ledger, epoch: int) -> bytes | None:
     return EpochTransitionProof(notes[epoch], notes[epoch + 1], ending, path, following.members.leaves()).encode()
 
 
+def _refuse_withheld(index: int) -> RequestError:
+    return RequestError("WITHHOLD-01", f"this node withholds entry {index}", status=451)
+
+
 class PublishedLog:
     """A view of a store, limited to the size of the published checkpoint.
 
@@ -31,6 +37,7 @@ class PublishedLog:
 
     def __init__(self, store: Ledger) -> None:
         self._store = store
+        self._orders = WithholdingOrders(store.environment.path)
         self._known: tuple[int, EpochHistory] = 0, ()  # a published size, and the epochs up to it
 
     def checkpoint(self) -> bytes | None:
@@ -47,19 +54,36 @@ class PublishedLog:
         return self._store.archived_size
 
     def entry(self, index: int) -> bytes | None:
-        """Return the leaf at this index, or None if it is not published."""
-        return self._store.entry(index) if 0 <= index < self.published_size() else None
+        """Return the leaf at this index, or None if it is not published.
+
+        Raises:
+            RequestError: WITHHOLD-01 (451), it is withheld.
+        """
+        leaf = self._store.entry(index) if 0 <= index < self.published_size() else None
+        if leaf is not None and find_stubs(self._orders.apply(index, [leaf])):
+            raise _refuse_withheld(index)
+        return leaf
 
     def tile(self, path: TilePath) -> bytes | None:
-        """Return a tile or entry bundle of exactly the width asked for, if the published log has it."""
+        """Return a tile or entry bundle of exactly the width asked for, if the published log has it.
+
+        Raises:
+            RequestError: WITHHOLD-01 (451), the bundle has a withheld entry, and so is only at its other path (WH8).
+        """
         level = 0 if path.level is None else path.level
         available = tile_width(self.published_size(), level, path.index)
         # A full tile that exists makes its partial ones optional (C2SP tlog-tiles); serving them costs nothing.
         if not 0 < path.width <= min(available, TILE_WIDTH):
             return None
-        if path.level is None:
-            return self._store.entry_bundle(path.index, path.width)
-        return self._store.tile(path.level, path.index, path.width)
+        if path.level is not None:
+            return self._store.tile(path.level, path.index, path.width)
+        bundle, start = self._store.entry_bundle(path.index, path.width), path.index * TILE_WIDTH
+        leaves = self._orders.apply(start, split_entries(bundle or b""))
+        if not (stubs := find_stubs(leaves, start)):
+            return None if path.has_stubs else bundle
+        if not path.has_stubs:
+            raise _refuse_withheld(min(stubs))
+        return join_entries(leaves)
 
     def dates(self) -> bytes:
         """Return the encoded list of timestamp evidence for the published log (specs/protocol/mirror.md, P9)."""
@@ -84,8 +108,9 @@ class PublishedLog:
         """Return the proof bundle of a published entry; with ``dated``, in version 2, which also proves its date.
 
         Raises:
-            RequestError: 422, this kind of leaf has no proof bundle.
+            RequestError: 422, this kind of leaf has no proof bundle; as ``entry``.
         """
+        self.entry(index)
         try:
             return (make_dated_bundle if dated else make_bundle)(self._store, index, known=self._find_epochs())
         except ProtocolError as error:

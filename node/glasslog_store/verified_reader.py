@@ -33,8 +33,8 @@ from glasslog.crypto.identity import verify_ed25519
 from glasslog.crypto.tiles import TILE_WIDTH, Edge, compute_tile_root, split_entries, tile_width
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import Ref, decode_header_leaf
-from glasslog.ledger.block_body import authenticate_body
 from glasslog.ledger.ledger import Tip
+from glasslog.ledger.stub import find_stubs, hash_stored_leaves
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.reconfiguration.approvals import Decision
 from glasslog_host.errors import StoreError
@@ -44,6 +44,7 @@ from glasslog_store.epoch_history import find_damaged_starts
 from glasslog_store.finalized_log_reader import RUN_BYTES, FinalizedHeight, Ledger
 from glasslog_store.leaf_reader import Location, Span
 from glasslog_store.lmdb_environment import Environment, ReadTxn
+from glasslog_store.withholding_orders import WithholdingOrders
 
 _CACHED_TILES = 1_024  # 8 MiB; a proof needs one tile of each level, and most proofs share the upper ones
 _MALFORMED = (struct.error, ProtocolError, ValueError, IndexError, OverflowError, AssertionError)
@@ -75,6 +76,7 @@ class VerifiedLedger(Ledger):
     def __init__(self, environment: Environment) -> None:
         super().__init__(environment)
         self.damage = DamageReports()
+        self.orders = WithholdingOrders(environment.path)
         self._read_full_tile = lru_cache(_CACHED_TILES)(self._verify_full_tile)
         self._last_edge = schema.u64(0)  # the latest that was verified
         self._known_epochs: tuple[Epoch, ...] = ()
@@ -239,7 +241,7 @@ class VerifiedLedger(Ledger):
 
     def _verify_leaves(self, start: int, leaves: list[bytes], count: int) -> None:
         end = start + count
-        if len(leaves) != count or merkle.hash_leaves(leaves) != self._read_hashes(start, end):
+        if len(leaves) != count or hash_stored_leaves(leaves) != self._read_hashes(start, end):
             what = (
                 f"leaf {start} does not match its hash" if count == 1 else f"leaves {start} to {end - 1} do not match"
             )
@@ -352,12 +354,17 @@ class VerifiedLedger(Ledger):
         return decode_header_leaf(self.entry(place.first_index + place.leaves - 1) or b"")[0].first
 
     def block(self, ref: Ref) -> BlockBody | None:
-        """See ``Ledger``."""
+        """See ``Ledger``. A block with a withheld entry is missing, because no peer may get a stub (WH8)."""
         with self._reading():
             body = super().block(ref)
-            if body is not None and not is_block(ref, body):
+            if body is None:
+                return None
+            if not is_block(ref, body, is_stored=True):
                 raise self._wrong(f"block {ref.seq} of {ref.author} does not match its hash")
-            return body
+            entries = split_entries(body.entries)
+        withheld = {order.stub.leaf_hash for order in self.orders.read().values()}
+        has_withheld = bool(withheld) and not withheld.isdisjoint(map(merkle.hash_leaf, entries))
+        return None if has_withheld or find_stubs(entries) else body
 
     def blocks(self, author: str, first_seq: int, last_seq: int, last_hash: bytes) -> Iterator[BlockBody]:
         """See ``Ledger``. A damaged block is left out, so that a peer still gets the others."""
@@ -471,14 +478,20 @@ def is_chain(proposals: tuple[Proposal, ...], last_digest: bytes) -> bool:
     return bool(proposals)
 
 
-def is_block(ref: Ref, body: BlockBody) -> bool:
-    """Return whether a body is that of the block ``ref``. Its hash covers the header, and that covers the entries."""
+def is_block(ref: Ref, body: BlockBody, *, is_stored: bool = False) -> bool:
+    """Return whether a body is that of the block ``ref``. Its hash covers the header, and that covers the entries.
+
+    Only a body that ``is_stored`` may have stubs.
+    """
     if sha256(body.header).digest() != ref.hash:
         return False
     try:
         header, _, _ = decode_header_leaf(body.header)
-        authenticate_body(header, body.header, body.entries)
+        entries = split_entries(body.entries)
     except ProtocolError:
+        return False
+    hashes = hash_stored_leaves(entries) if is_stored else merkle.hash_leaves(entries)
+    if len(entries) != header.count or merkle.root(hashes) != header.entries_root:
         return False
     return (header.author, header.seq) == (ref.author, ref.seq)
 
@@ -489,7 +502,7 @@ def is_stored_block(ref: Ref, stored: bytes) -> bool:
         header, entries = schema.read_body(stored)
     except struct.error:
         return False
-    return is_block(ref, BlockBody(header, entries)) and stored == schema.body_value(header, entries)
+    return is_block(ref, BlockBody(header, entries), is_stored=True) and stored == schema.body_value(header, entries)
 
 
 def _decode_height(value: bytes) -> FinalizedHeight:

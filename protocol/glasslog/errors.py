@@ -86,3 +86,10 @@ class UnconfirmedError(ProofError):
 
 class UndecidedError(UnconfirmedError):
     """The trust policy cannot judge a proof, which may be genuine and of another epoch. This is not tampering."""
+
+
+WITHHELD_CODE = "LOOKUP-05"
+
+
+class WithheldError(UndecidedError):
+    """A withheld entry may be part of the answer to a question about the log. Its code is ``WITHHELD_CODE``."""

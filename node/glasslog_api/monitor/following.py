@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Collection
 from dataclasses import replace
@@ -16,9 +17,10 @@ from glasslog.audit.log_source import read_genesis_leaves, runs_from
 from glasslog.audit.parallel_ranges import decode_range, encode_range, summarise_range
 from glasslog.audit.tile_check import Tree, TrustedTiles
 from glasslog.crypto.merkle import HASH_BYTES
-from glasslog.crypto.tiles import entries_path, join_entries, split_entries
-from glasslog.errors import ProtocolError
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, join_entries, split_entries
+from glasslog.errors import WITHHELD_CODE, ProtocolError
 from glasslog.ledger.entry import ENDING_START
+from glasslog.ledger.stub import find_stubs
 from glasslog.light.epoch_transitions import Head, has_retired_keys, warn_of_retired_keys
 from glasslog.light.errors import LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog
@@ -49,8 +51,9 @@ class UnreliableLogError(OperatingError):
 class _SignedLeaves(TlogSource):
     """A copy's leaves up to a verified checkpoint. Each is checked against it, as a mirror does (P2)."""
 
-    def __init__(self, source: Upstream, head: Head) -> None:
+    def __init__(self, source: Upstream, head: Head, stubs_below: float) -> None:
         self.label, self._source, self._note = source.label, source, head.note
+        self._stubs_below = stubs_below
         tiles = TrustedTiles(head.checkpoint.size, head.checkpoint.root, SourceReader(source).tile)
         self._tile = lru_cache(_TILES_KEPT)(tiles.tile)
 
@@ -61,7 +64,11 @@ class _SignedLeaves(TlogSource):
         return self._tile(level, index)[: width * HASH_BYTES]
 
     def entries(self, index: int, width: int) -> bytes:
-        return require_entries(self._source.entries(index, width), entries_path(index, width), self._tile(0, index))
+        bundle = require_entries(self._source.entries(index, width), entries_path(index, width), self._tile(0, index))
+        last = max(find_stubs(split_entries(bundle), index * TILE_WIDTH), default=-1)
+        if last >= self._stubs_below:
+            refuse(WITHHELD_CODE, f"{self.label} withholds entry {last}, which another copy may have")
+        return bundle
 
 
 class Follower(LightClient):
@@ -85,6 +92,7 @@ class Follower(LightClient):
                 self._refuse_policy()
             raise
         self.unread: dict[str, int] = {}
+        self.accepts_stubs = True  # a leaf is indexed only once, so a stub is the last resort
         self._heads: dict[str, Head] = {}  # of the copies that agreed with the index when they were last read
 
     @property
@@ -146,7 +154,7 @@ class Follower(LightClient):
         if trusted.epochs and has_retired_keys(trusted.epochs[-1], after.epochs[-1]):
             self.caution = warn_of_retired_keys(trusted.head.time if trusted.head else 0, int(time.time()))
         if self.size < head.checkpoint.size:
-            self._scan(_SignedLeaves(source, head))
+            self._scan(_SignedLeaves(source, head, math.inf if self.accepts_stubs else self.size))
         return after, (after, head)
 
     def _check_shorter(self, trusted: TrustedLog, behind: RollbackError) -> Head:
@@ -178,6 +186,7 @@ class Follower(LightClient):
             if isinstance(saved := self._index.get("scan"), bytes):
                 done = decode_range(saved)
                 scan.skip(done.end, done.epoch_history, done.tips, done.budgets, done.blocks, done.entries)
+                scan.stubs.adopt(done.stubs, ())
                 writer.epoch_history = scan.epoch_history
             _feed(scan, log)
         except ScanAbortedError:
@@ -193,7 +202,7 @@ class Follower(LightClient):
         writer.flush()
         self._index.set("founding", founding)
         done = summarise_range(start, end, scan, report, ClockReader())
-        self._index.set("scan", encode_range(replace(done, evidence=())))
+        self._index.set("scan", encode_range(replace(done, evidence=(), notices=())))
 
 
 def _list_log_keys(trusted: TrustedLog) -> set[bytes]:

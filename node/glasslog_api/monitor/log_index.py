@@ -19,6 +19,7 @@ from glasslog.claims.index.claim_store import Batch, Relayed
 from glasslog.crypto.tiles import split_entries
 from glasslog.ledger.entry import Genesis
 from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.stub import WithheldEnvelope, find_stubs
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
@@ -41,6 +42,7 @@ class EventKind(StrEnum):
     KEY_SET = "key set"
     EPOCH = "epoch"
     MEMBER = "member"
+    STUB = "stub"
 
 
 class Event(NamedTuple):
@@ -133,6 +135,14 @@ class LogIndex(SqliteClaimStore):
         """Add an event."""
         self._db.execute("INSERT INTO event VALUES (?, ?, ?, ?, ?, ?, ?)", event)
 
+    def find_origin(self, index: int) -> Event | None:
+        """Return the envelope at a log index, or else the block that has it."""
+        query = (
+            "SELECT * FROM event WHERE idx <= ? AND (kind = ? OR (kind = ? AND idx = ?)) ORDER BY idx DESC, kind DESC"
+        )
+        row = self._db.execute(query, (index, EventKind.BLOCK, EventKind.ENVELOPE, index)).fetchone()
+        return None if row is None else Event._make(row)
+
     def events_from(self, start: int) -> Iterator[Event]:
         """Yield the events from a log index on."""
         return map(Event._make, self._db.execute("SELECT * FROM event WHERE idx >= ? ORDER BY idx", (start,)))
@@ -155,6 +165,8 @@ class IndexWriter(Claims):
         """Index a block and its attestations."""
         super().take_block(block)
         self._log_index.record(Event(block.first_index, EventKind.BLOCK, block.header.author, size=len(block.entries)))
+        for index in find_stubs(block.entries, block.first_index):
+            self._log_index.record(Event(index, EventKind.STUB, block.header.author))
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Index a reconfiguration, and the members that it admits."""
@@ -178,8 +190,8 @@ class IndexWriter(Claims):
 
 def _describe(relayed: Relayed, rejection: str | None) -> Event | None:
     at, sponsor, _, entry, _ = relayed
-    if isinstance(entry, str):
-        return None  # it is malformed or its signature is invalid, so it names nobody
+    if isinstance(entry, str | WithheldEnvelope):
+        return None  # it is malformed, withheld or wrongly signed, so it names nobody
     name = entry.names[0] if isinstance(entry, VerifiedKeySet) else entry.name
     if rejection is not None:
         kind, text = EventKind.REJECTED, rejection

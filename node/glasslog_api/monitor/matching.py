@@ -20,6 +20,7 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.withholding import Withholding
 from glasslog.text.quoting import truncate
 from glasslog_api.listed_weights import list_followed
 from glasslog_api.monitor.dependencies import Dependency, Inspection
@@ -167,6 +168,19 @@ class _Matcher:
                 f"be compromised since {predicate.since}, cause: {predicate.cause}."
             )
             yield Alert.about(claim, "keys", (claim.index,), text)
+        if isinstance(predicate, Withholding) and claim.credit is None:
+            yield from self._tell_author(claim, predicate)
+
+    def _tell_author(self, claim: Claim[Predicate], notice: Withholding) -> Iterator[Alert]:
+        """Yield an alert if a member withholds one of the user's entries, or serves it again."""
+        origin = self._index.find_origin(notice.index) if notice.index < claim.index else None
+        if origin is None or notice.action == "confirm":
+            return
+        is_envelope = origin.kind == EventKind.ENVELOPE
+        if origin.publisher in self._ownership.publishers if is_envelope else self._ownership.is_me(origin.author):
+            verb = "withholds" if notice.action == "withhold" else "no longer withholds"
+            text = f"{claim.author} {verb} your entry {notice.index}, under “{truncate(notice.reference or '')}”."
+            yield Alert.about(claim, "withheld", (claim.index,), text, entry=notice.index)
 
     def _list_titles(self, claim: Claim[Predicate], root: bytes) -> set[str]:
         """Return the names of a model, release or dataset, with and without its version."""
@@ -181,6 +195,9 @@ class _Matcher:
 
         if event.kind == EventKind.EPOCH:
             yield alert("members", event.text)
+        elif event.kind == EventKind.STUB:
+            text = f"Entry {event.at} by {event.author} was withheld where it was read, so it can raise no other alert."
+            yield alert("withheld", text, entry=event.at)
         elif event.kind == EventKind.BLOCK:
             if self._ownership.is_me(event.author):
                 yield alert("own-entry", f"Logged as {event.author}: {self._list_entries(event)}.", entries=event.size)

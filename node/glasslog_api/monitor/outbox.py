@@ -22,6 +22,7 @@ from glasslog_host.text_files import on_one_line
 STATE_VERSION = 1
 OPTIONAL_KINDS = (
     "own-entry",
+    "withheld",
     "name",
     "weights",
     "fingerprint",

@@ -202,6 +202,7 @@ class Monitor:
             self._reported = reported
 
     def _read(self, copy: _Copy) -> None:
+        self.follower.accepts_stubs = all(other.failure for other in self._copies if other is not copy)
         while True:
             before, began = self.follower.size, time.monotonic()
             try:

@@ -121,6 +121,7 @@ def register(
             note, _, checkpoint = read_published(view.audited_part.source)
             claims = auditor.claims(checkpoint.size)
             report = view.audit(claims)
+            claims = claims.unguarded  # each row's state says whether a withheld entry may change it
             _require_intact(report)
             assert claims.size == report.published == checkpoint.size, "a source has one checkpoint"
             _require_extension(read_earlier(destination, as_csv=csv), claims, report, destination)
@@ -131,7 +132,7 @@ def register(
             last = _describe_checkpoint(claims, report, note)
             rows = _list_rows(saved, view, report, doubts)
             counts = _write(destination, (row for part in (rows, list_authors(claims), [last]) for row in part), csv)
-            notes = [*doubts, *view.witnessed.notes, *report.labels.cautions()]
+            notes = [*doubts, *report.withheld_sentences, *view.witnessed.notes, *report.labels.cautions()]
 
     return RegisterResult(
         path=os.fspath(path),

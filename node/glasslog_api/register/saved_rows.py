@@ -73,7 +73,7 @@ class SavedRows:
     def __init__(self, auditor: Auditor, claims: Claims, report: Report) -> None:
         self._db: sqlite3.Connection = auditor.database
         self._auditor = auditor
-        self._claims = claims
+        self._claims = claims.unguarded
         self._report = report
 
     def update(self, on_progress: Callable[[int, int], None]) -> int:
@@ -84,13 +84,14 @@ class SavedRows:
         recording = Claims(cast("ClaimStore", _FineRecordingStore(self._claims.store, results)), cache=results)
         recording.epoch_history = self._claims.epoch_history
         recording.records_registry = True
+        recording.guard(self._claims.withheld)
 
         self._db.execute("CREATE TEMPORARY TABLE new_listed_dependency (digest INTEGER, idx INTEGER, kinds INTEGER)")
         for done, index in enumerate(outdated):
             if done % _PROGRESS_ENTRIES == 0:
                 on_progress(done, len(outdated))
             results.queries = set()
-            described = describe_entry(recording, self._report, index)
+            described = describe_entry(recording.unguarded, self._report, index)
             data = _encode(described, self._claims.time_of(index))
             self._db.execute("INSERT OR REPLACE INTO listed_entry VALUES (?, ?)", (index, data))
             rows = [(digest, index, kinds) for digest, kinds in _summarise(results.queries).items()]
@@ -115,7 +116,8 @@ class SavedRows:
         query = "SELECT key, value FROM registry WHERE substr(key, 1, 1) = ? ORDER BY key"
         disowned = sha256(cbor2.dumps(self._db.execute(query, (DISOWNED_PREFIX,)).fetchall())).hexdigest()
         store = self._claims.store
-        facts = (len(self._claims.epoch_history), store.has_publishers, store.has_retractions, disowned)
+        withheld = [entry.index for entry in self._report.withheld], [entry.index for entry in self._claims.withheld]
+        facts = (len(self._claims.epoch_history), store.has_publishers, store.has_retractions, disowned, withheld)
         return f"{read_version()} {self._auditor.state_key} {facts}"
 
     def _find_outdated(self, context: str) -> list[int]:

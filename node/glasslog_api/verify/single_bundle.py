@@ -55,7 +55,7 @@ def _check_in_log(verified: Verified, log: str, policy: Path, max_age: float | N
             if is_witnessed:
                 raise UndecidedError("WITNESS-11", f"the witnessed part of this copy of the log has {sizes}")
             refuse("LOOKUP-04", f"this copy of the log has {sizes}", "use a current node or mirror as --log")
-        if lookup.leaf(verified.index) != verified.leaf:
+        if not lookup.has_leaf(verified.index, verified.leaf):
             fact = f"the log and the bundle have different entries at log index {verified.index}"
             raise ProofError("BUNDLE-13", fact, "the log may have forked: compare the two with `glasslog log compare`")
 

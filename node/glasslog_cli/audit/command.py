@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.ledger.independence import name_jurisdiction
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.text.plurals import count_of
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_cli.options import Against, EvidenceOut, JsonFlag, LogOption, PolicyOption, Trust
@@ -199,6 +200,7 @@ def describe(result: AuditResult, evidence_out: Path | None, *, verbose: bool) -
     if verbose:
         lines = [diagnosis.headline, " ".join([diagnosis.explanation, *limits]), *next_step]
         lines += _describe_findings(report, len(report.findings.kept))
+        lines += _describe_withheld(report, len(report.withheld))
         lines += _describe_log(report, found.seconds)
         lines += [] if found.since is None else [_describe_growth(found.since, report)]
         lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
@@ -222,13 +224,30 @@ def _describe_findings(report: Report, most: int) -> list[str]:
     return lines
 
 
+def _describe_withheld(report: Report, most: int) -> list[str]:
+    """Format the first withheld entries, each with its date and its notices."""
+    lines: list[str] = []
+    for entry in report.withheld[:most]:
+        state = "confirmed" if entry.is_explained else "not confirmed"
+        lines.append(f"  withheld     {entry.title}, logged at {format_timestamp(entry.time)}: {state}")
+        for notice in entry.notices:
+            reference = "" if notice.says.reference is None else f" “{notice.says.reference}”"
+            mismatch = "" if notice.describes(entry.index, entry.stub) else ", which does not match the stub"
+            lines.append(
+                f"               notice {notice.at} by {notice.author}: {notice.says.action}{reference}{mismatch}"
+            )
+    if len(report.withheld) > most:
+        lines.append(f"  withheld     and {len(report.withheld) - most:,} more")
+    return lines
+
+
 def _summarise(found: AuditDetails) -> list[str]:
     """Format what a reader may have to act on. What every sound audit would repeat is left to ``--verbose``."""
     from glasslog.audit.report import NEVER_CHECKED, NO_ARCHIVE
     from glasslog_cli.log.compare_copies import describe_comparisons
 
     report = found.report
-    lines = describe_comparisons(report.comparisons, verbose=False)
+    lines = [*_describe_withheld(report, _SHOWN), *describe_comparisons(report.comparisons, verbose=False)]
     if report.is_confirmed and not report.comparisons:
         lines.append("  not checked  whether the log has forked: give a second copy with --against")
     lines += [] if found.since is None else [_describe_growth(found.since, report)]

@@ -67,9 +67,14 @@ def _write_headline(report: Report) -> str:
         leaves = count_of(report.published, "leaf", "leaves")
         signers = count_of(len(report.finalized_by), "validator")
         signed = format_timestamp(1000 * report.cosigned)
-        return f"INTACT  {report.label}: {leaves} of {report.origin}, signed by {signers} at {signed}"
+        word = "INTACT"
+        if report.withheld:
+            word = f"INTACT EXCEPT FOR {count_of(len(report.withheld), 'WITHHELD ENTRY', 'WITHHELD ENTRIES')}"
+        return f"{word}  {report.label}: {leaves} of {report.origin}, signed by {signers} at {signed}"
     if report.is_partial:
         return f"UNDETERMINED: the log could not be read completely  {report.label}"
+    if report.has_unexplained_stub:
+        return f"UNCONFIRMED: this copy withholds an entry, and too few validators confirm it  {report.label}"
     if report.shows is FindingKind.UNCONFIRMED:
         return f"UNCONFIRMED: the log is complete, but your trust policy does not confirm it  {report.label}"
     if report.policy_confirms:
@@ -87,6 +92,9 @@ def _diagnose_broken(report: Report, policy: PolicyUsed) -> Diagnosis:
     if policy.path is not None and any(_is_signed_fault(fault, report) for fault in faults):
         explanation = "A quorum signed the leaves that break them, so a new download would not help. Do not rely on it."
         return Diagnosis(f"{broken}: the log breaks its own rules", explanation, tell_members)
+
+    if all(fault.rule == "AUDIT-27" for fault in faults):
+        return Diagnosis(f"{broken}: a withheld entry is described falsely", report.conclusion, tell_members)
 
     # Valid certificates are in conflict, or a damaged store has filed one under the wrong view.
     if all(fault.rule == _CERTIFICATE_RULE for fault in faults):

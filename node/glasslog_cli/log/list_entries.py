@@ -34,7 +34,14 @@ from glasslog_host.csv_output import Row, write_csv
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.entry_credit import CREDIT_FIELDS, EntryChecker
-from glasslog_reader.entry_listing import EntryFilter, ListedEntry, list_entries, open_listing, read_followers
+from glasslog_reader.entry_listing import (
+    WITHHELD_ENTRY,
+    EntryFilter,
+    ListedEntry,
+    list_entries,
+    open_listing,
+    read_followers,
+)
 from glasslog_reader.log_view import LogView
 from glasslog_reader.searching.log_entry import is_publisher
 from glasslog_reader.searching.verified_bundle_reader import ProvedLog
@@ -334,7 +341,7 @@ class _Listing:
 
 def describe_kind(kind: str) -> str:
     """Return the name of an entry type."""
-    return WORDS.get(kind, UNKNOWN_TYPE)
+    return kind if kind == WITHHELD_ENTRY else WORDS.get(kind, UNKNOWN_TYPE)
 
 
 def name_type(kind: str) -> str:
@@ -463,6 +470,8 @@ def _describe_about(row: Row) -> str:
     """Return an entry's subject, shortened. The CSV has it in full."""
     if row["type"] == SEALED_ENTRY:
         return "sealed: its contents are not in the log"
+    if row["type"] == WITHHELD_ENTRY:
+        return "withheld: this copy of the log lacks its contents"
     words: list[str] = [] if row["subject"] is None else [str(row["subject"])]
     if row["digest"] is not None:
         name, _, digest = str(row["digest"]).partition(":")

@@ -93,7 +93,7 @@ class NodeClient(SubmissionClient):
             nonlocal may_have_arrived
             if error.code not in (NO_ANSWER, NOT_A_NODE):
                 return 0.0
-            may_have_arrived = may_have_arrived or not _is_unsent(error)
+            may_have_arrived = may_have_arrived or not is_unsent(error)
             if not may_have_arrived:
                 return 0.0
             return _WRONG_ADDRESS_SECONDS if 0 < error.status < 500 else self._outage_seconds
@@ -174,7 +174,7 @@ def _repeat_if_broken_off(send: Callable[[], HttpResponse]) -> HttpResponse:
     return send()
 
 
-def _is_unsent(error: ClientError) -> bool:
+def is_unsent(error: ClientError) -> bool:
     """Return whether no connection was made. A ValueError is an invalid address or certificate."""
     from socket import gaierror
 

@@ -29,9 +29,11 @@ from glasslog_node.operations.bootstrap import RebuiltNode
 from glasslog_node.operations.single_operator import choose_settings
 from glasslog_node.repair.derived_files import discard_all
 from glasslog_node.startup import check_keys, find_member
+from glasslog_node.withholding.erasure import rewrite_files
 from glasslog_reader.trust_files import load_policy
 from glasslog_store.backup import StagedCopy
 from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.leaf_replacement import list_unerased
 from glasslog_store.store import Store
 
 _LOSS = (
@@ -161,8 +163,18 @@ def restore_store(
             staged.mark_complete(settings.name, compared.cosigned)
         discard_all(settings.data)  # the disk that lost the store may have damaged them too
         staged.put_in_place()
+    _apply_orders(settings.data, network)
     left_out = max([staged.left_out, *(source.waiting for source in sources if source.name != newest)])
     return Restored(target, network, newest, staged, compared, left_out, tokens)
+
+
+def _apply_orders(data: Path, network: NetworkGenesis) -> None:
+    """Erase the entries that the node withholds, which an older copy still has (WH10)."""
+    with Store.open(data, readonly=True, genesis=network.leaves) as store:
+        stubs = list_unerased(store)
+    if stubs:
+        rewrite_files(data, network.leaves, stubs)
+        print_error(f"The copy has entries that this node withholds, and they were erased again: {sorted(stubs)}.")
 
 
 def _find_genesis(target: Target, copy: str) -> NetworkGenesis:

@@ -14,7 +14,8 @@ from glasslog_host.node_address import UNIX_PREFIX
 UNIX_PATH_BYTES_MAX = 100  # sun_path holds 108 bytes on Linux, 104 on the BSDs, with its final zero
 MEMBER_ONLY = re.compile(
     rb"urn:glasslog:predicate:"
-    rb"(compromise-notice|validator-rules|search-index|receipt-key|publisher|publisher-keys|relayed|sealed):v\d+"
+    rb"(compromise-notice|validator-rules|search-index|receipt-key|publisher|publisher-keys|relayed|sealed"
+    rb"|withholding):v\d+"
 )
 """The attestation types that speak for the member's keys, node or publishers, and need the scope ``member``."""
 

@@ -241,6 +241,8 @@ class EntryBundleCache:
 
     async def answer(self, request: Request, path: TilePath, data: bytes) -> Response:
         """Respond with the entry bundle at ``path``, or with 304 if the client already has it."""
+        if path.has_stubs:  # it changes with each further order
+            return file_response(request, data, CHANGING, OCTETS)
         headers = {**IMMUTABLE, "vary": "accept-encoding"}
         if len(data) >= _COMPRESSED_FROM and prefers_gzip(request.headers.get("accept-encoding", "")):
             compressed = await self._compress(path, data)

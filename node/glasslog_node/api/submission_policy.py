@@ -18,7 +18,9 @@ from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.submission.request_body_parser import Batch
 
 # The idempotency keys of the node's own declarations: whoever used one first would block that declaration.
-_RESERVED_KEY = re.compile(r"validator-rules-[0-9a-f]{16}-\d+|search-index-[0-9a-f]{32}|(?:receipt|relay)-[0-9a-f]{48}")
+_RESERVED_KEY = re.compile(
+    r"validator-rules-[0-9a-f]{16}-\d+|search-index-[0-9a-f]{32}|(?:receipt|relay|withholding)-[0-9a-f]{48}"
+)
 
 
 def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: Issuers | None = None) -> None:
@@ -34,6 +36,9 @@ def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: I
         if "admit" not in call.scopes and "publisher" in found.values():
             fact = "an admission needs the scope admit, and the admin socket"
             raise RequestError("ACCESS-04", fact, "use `glasslog publisher admit`", status=403)
+        if "admit" not in call.scopes and "withholding" in found.values():  # the node would erase an entry for it
+            fact = "a withholding notice needs the admin socket"
+            raise RequestError("ACCESS-04", fact, "use `glasslog node withhold`", status=403)
         return
     lacks = f"needs the scope member, which the token {call.record['token']} lacks"
     if found:

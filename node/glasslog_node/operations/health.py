@@ -39,6 +39,7 @@ from glasslog_node.operations.waiting_work import explain_changes, explain_loss,
 from glasslog_node.repair.file_watch import FileWatch
 from glasslog_node.repair.scrub_record import ScrubRecord
 from glasslog_node.runtime import Runtime, now
+from glasslog_node.withholding.erasure import Erasure
 from glasslog_store.damage import UnreadableLogError
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
@@ -116,7 +117,14 @@ class HealthMonitor:
     ``status`` reads only memory, so it works while the disk hangs; ``refresh`` reads the disk in a thread.
     """
 
-    def __init__(self, runtime: Runtime, scrubs: ScrubRecord | None = None, files: FileWatch | None = None) -> None:
+    def __init__(
+        self,
+        runtime: Runtime,
+        scrubs: ScrubRecord | None = None,
+        files: FileWatch | None = None,
+        erasure: Erasure | None = None,
+    ) -> None:
+        self._erasure = erasure
         self._files = files
         self._runtime = runtime
         self._scrubs = scrubs
@@ -328,6 +336,8 @@ class HealthMonitor:
         twin = self._twin()
         yield from twin
         yield from self._disk(folder)
+        if self._erasure is not None and (problem := self._erasure.problem) is not None:
+            yield Cause(problem.code, problem.fact, problem.next_step, blocks=False)
         if not any(cause.blocks for cause in twin):  # otherwise the peers are not down, but connected to the duplicate
             yield from self._lone_loss(folder) or (*self._recovery(), *self._quorum())
             yield from self._lagging()

@@ -24,6 +24,7 @@ from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
 from glasslog.ledger.entry import Member
+from glasslog.ledger.stub import WithheldEnvelope
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.predicates.protective_entries import is_protective
@@ -290,7 +291,7 @@ def _refuse_unsigned(statement: Statement, entry: VerifiedEnvelope) -> None:
         raise DecodeError("ENVELOPE-01", "the envelope has fields that its signature does not cover", "remove them")
 
 
-def _signer(entry: PublisherEntry) -> tuple[bytes, str, bytes] | None:
+def _signer(entry: PublisherEntry | WithheldEnvelope) -> tuple[bytes, str, bytes] | None:
     return (entry.publisher, entry.name, entry.key) if isinstance(entry, VerifiedEnvelope) else None
 
 

@@ -20,6 +20,7 @@ from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.ledger.entry import STATEMENT_START, StatementEntry, decode_leaf
+from glasslog.ledger.stub import WithheldEnvelope, read_stub
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.publishers.registry import Registry
@@ -60,7 +61,7 @@ class Usage(NamedTuple):
 class Item(NamedTuple):
     """A verified admission, key set or envelope, and its size in bytes."""
 
-    entry: PublisherEntry
+    entry: PublisherEntry | WithheldEnvelope
     size: int
 
 
@@ -210,7 +211,7 @@ class RelayState:
         return reached >= size
 
     def _read_span(self, span: Span) -> Iterator[tuple[int, str, Item, int]]:
-        if span.ref is None or not _is_marked(span.bundle):
+        if span.ref is None or not _is_marked(span.bundle):  # the stub of an envelope has its type too
             return
         *leaves, header = split_entries(span.bundle)
         day = decode_header_leaf(header)[0].time // 1000 // DAY_SECONDS
@@ -219,6 +220,8 @@ class RelayState:
                 item = _verify(cast("StatementEntry", decode_leaf(leaf)).statement, self.genesis_hash)
                 if item is not None:
                     yield index, span.ref.author, item, day
+            elif (stub := read_stub(leaf)) is not None and stub.envelope is not None:
+                yield index, span.ref.author, Item(stub.envelope, stub.length), day
 
     def _read_spool(self) -> list[Item]:
         first, batches = self.store.spooled_batches(self._unread)

@@ -126,7 +126,8 @@ class PeersAndMirrors:
         leaves: list[bytes] = []
         for first in range(start - start % TILE_WIDTH, end, TILE_WIDTH):
             index = first // TILE_WIDTH
-            bundle = self._download(pool, entries_path(index, tile_width(size, 0, index)), _BUNDLE_BYTES_MAX)
+            paths = (entries_path(index, tile_width(size, 0, index), has_stubs=each) for each in (False, True))
+            bundle = next(filter(None, (self._download(pool, path, _BUNDLE_BYTES_MAX) for path in paths)), b"")
             leaves += split_entries(bundle)[max(0, start - first) : end - first]
         return leaves
 

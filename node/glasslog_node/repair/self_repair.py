@@ -90,6 +90,10 @@ class SelfRepair:
     def _list_peers(self) -> list[str]:
         return sorted(self._runtime.transport.links)
 
+    def fetch_entry(self, index: int, leaf_hash: bytes) -> bytes:
+        """Return the entry that a stub replaces, from another copy. Call this in a thread. Raises as ``LogRepair``."""
+        return LogRepair(self._store, self._copies).fetch_entry(index, leaf_hash)
+
     def suspect(self) -> None:
         """Scrub soon, because something has met damage in the log."""
         self._is_suspect = True

@@ -17,6 +17,7 @@ from pathlib import Path
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
+from glasslog.claims.index.restatements import apply_withheld
 from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, ResultCache
 from glasslog.claims.index.weights_attribution import list_claimants
 from glasslog.claims.lineage.contested_weights import choose_publisher
@@ -159,6 +160,8 @@ class Auditor:
                 again = audit(source, listener=search, progress=progress, ahead=workers)
                 if (again.root, again.findings.count) == (report.root, 0):
                     self.collected.add_foreign(search)
+            if self.collected is not None and report.withheld:
+                apply_withheld(self.collected, report.withheld)
         if state is not None and state.resumed is not None:
             size, seconds = state.resumed
             day = datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%d %H:%M UTC")
@@ -169,7 +172,9 @@ class Auditor:
         """Run the custody rules after ``audit``, using saved results and the cluster; None without attestations."""
         if self.collected is None:
             return None
-        claims = apply_trust(self.collected, self.options.trust, report)
+        claims = apply_trust(self.collected.unguarded, self.options.trust, report)
+        if report.withheld:  # saved results may predate a restatement
+            return check_claims(claims, report)
         if self.options.state is not None:
             self.results.update(claims, self._check_each)  # for the unpublished entries, so it is not committed
             return check_claims(claims, report, self.results)

@@ -12,7 +12,6 @@ from glasslog.consensus.durable_state import LastFinalized, finalized_at_genesis
 from glasslog.consensus.effects import EpochBegun, FinalHeight, HandoverNote, HeldBlock, PublishedNote, Record
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import Proposal
-from glasslog.crypto.merkle import hash_leaves
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX
 from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.errors import MissingError, ProofError
@@ -21,6 +20,7 @@ from glasslog.ledger.date_list import DateList, note_path
 from glasslog.ledger.entry import CHANGE_START, ENDING_START, HEADER_START
 from glasslog.ledger.ledger import BlockSummary, HeightPosition, extend, genesis_state
 from glasslog.ledger.membership import read_genesis
+from glasslog.ledger.stub import hash_stored_leaves, measure_entries
 from glasslog.light.epoch_transitions import EpochTransitionProof, change_path, read_ending
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochMembership
@@ -83,7 +83,7 @@ class _Replay:
             if leaf.startswith(HEADER_START):
                 header = decode_header_leaf(leaf)[0]
                 ref, entries = ref_of(header, leaf), join_entries(leaves[start:at])
-                size, hashes = len(entries) + 2 + len(leaf), hash_leaves(leaves[start : at + 1])
+                size, hashes = measure_entries(leaves[start : at + 1]), hash_stored_leaves(leaves[start : at + 1])
                 block = BlockSummary(ref, header.prev, header.first, at - start, size, hashes, leaf)
                 chains.setdefault(header.author, []).append(block)
                 start = at + 1

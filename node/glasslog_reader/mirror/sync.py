@@ -119,6 +119,7 @@ def sync_mirror(
         copy_dates(upstream, folder, new.origin, trusted, choose)
         witnessed = copy_witnessed(upstream, folder, new.origin, trusted, tiles)
         tiles.delete_superseded(kept=witnessed)
+        tiles.follow_notices()
         _delete_temporary_files(folder)
         site = None if copies is None else update_site(folder, copies, site_options.trusted, progress)
         notices = () if followed is None else followed.notices

@@ -22,10 +22,13 @@ from glasslog.crypto.tiles import (
     tile_width,
 )
 from glasslog.errors import DecodeError
+from glasslog.ledger.stub import STUB_START
 from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
+from glasslog_reader.mirror.noticed_entries import NoticedEntries
 from glasslog_reader.mirror.verified_copy import has_hashes, require_entries
 from glasslog_reader.sources import Upstream
 from glasslog_reader.sources.static_tiles import BUNDLE_BYTES_MAX
+from glasslog_store.bundle_files import name_bundle_file, replace_bundle
 
 
 def list_tiles(size: int, start: int = 0) -> Iterator[TilePath]:
@@ -50,6 +53,10 @@ def _format_path(tile: TilePath) -> str:
     return tile_path(tile.level, tile.index, tile.width)
 
 
+def _list_bundle_paths(index: int, width: int) -> list[str]:
+    return [entries_path(index, width), entries_path(index, width, has_stubs=True)]
+
+
 class MirrorTiles:
     """The tiles and entry bundles in a mirror's folder. All that is written is verified against ``trusted``."""
 
@@ -57,6 +64,7 @@ class MirrorTiles:
         self._folder = folder
         self._upstream = upstream
         self._trusted = trusted
+        self._noticed = NoticedEntries(folder)
 
     def find_lost(self, size: int) -> list[TilePath]:
         """Return the files that readers of an earlier checkpoint need, and that are missing or evidently cut short.
@@ -90,37 +98,63 @@ class MirrorTiles:
             names.append(name := _format_path(tile))
             hashes = self._trusted.tile(tile.level or 0, tile.index)[: tile.width * HASH_BYTES]
             if tile.level is None:
-                if self._read_bundle(tile.index, hashes) is None:
-                    self._folder.write(name, self._fetch_bundle(tile))
+                bundle = self._read_bundle(tile.index, hashes)
+                leaves = split_entries(bundle or self._fetch_bundle(tile))
+                names[-1] = name_bundle_file(tile.index, leaves)
+                if bundle is None:
+                    self._folder.write(names[-1], join_entries(leaves))
+                self._noticed.take(tile.index, leaves)
             elif self._folder.read(name, len(hashes)) != hashes:
                 self._folder.write(name, hashes)
         self._folder.settle(*names)
+        self._noticed.save()
         return names
+
+    def follow_notices(self) -> None:
+        """Withhold what the source withholds under a logged notice, and restore what it serves again (WH8).
+
+        A stub without a notice never replaces an entry, or any source could empty a mirror. Raises as ``write``.
+        """
+        noticed = self._noticed.indices
+        for number in sorted(each for each in self._noticed.bundles if each * TILE_WIDTH < self._trusted.size):
+            hashes = self._trusted.tile(0, number)
+            width = len(hashes) // HASH_BYTES
+            served = require_entries(self._upstream.entries(number, width), entries_path(number, width), hashes)
+            stored = split_entries(self._read_bundle(number, hashes) or served)
+            pairs = enumerate(zip(split_entries(served), stored, strict=True), number * TILE_WIDTH)
+            leaves = [theirs if at in noticed or ours.startswith(STUB_START) else ours for at, (theirs, ours) in pairs]
+            replace_bundle(
+                self._folder, number, leaves
+            )  # even if it is unchanged, because earlier partial ones may differ
 
     def delete_superseded(self, kept: Iterable[TilePath]) -> None:
         """Delete the partial files whose full file exists, except ``kept``, and temporary files that a crash left.
 
         The folder may be a web root with other files, so only paths of the tlog-tiles layout are touched.
         """
-        kept = set(kept)
+        kept_paths = {_format_path(tile) for tile in kept}
         for name in self._folder.list_files("tile"):
             if name.endswith(TEMPORARY) or ".p/" in name:
                 with suppress(DecodeError):
                     tile = parse_tile_path(name.removesuffix(TEMPORARY))
-                    if name.endswith(TEMPORARY) or (self._is_superseded(tile) and tile not in kept):
+                    if name.endswith(TEMPORARY) or (self._is_superseded(tile) and _format_path(tile) not in kept_paths):
                         self._folder.delete(name)
 
     def _is_superseded(self, tile: TilePath) -> bool:
         return tile.width < TILE_WIDTH == tile_width(self._trusted.size, tile.level or 0, tile.index)
 
     def _is_present(self, tile: TilePath) -> bool:
-        length = self._folder.measure(_format_path(tile))
-        return length > 0 if tile.level is None else length == tile.width * HASH_BYTES
+        if tile.level is None:
+            return any(map(self._folder.measure, _list_bundle_paths(tile.index, tile.width)))
+        return self._folder.measure(_format_path(tile)) == tile.width * HASH_BYTES
 
     def _read_bundle(self, index: int, hashes: bytes) -> bytes | None:
         """Return the mirror's own entry bundle with these leaf hashes, if it has one."""
-        stored = self._folder.read(entries_path(index, len(hashes) // HASH_BYTES), BUNDLE_BYTES_MAX)
-        return stored if stored is not None and has_hashes(stored, hashes) else None
+        for name in _list_bundle_paths(index, len(hashes) // HASH_BYTES):
+            stored = self._folder.read(name, BUNDLE_BYTES_MAX)
+            if stored is not None and has_hashes(stored, hashes):
+                return stored
+        return None
 
     def _fetch_bundle(self, tile: TilePath) -> bytes:
         """Return a verified entry bundle. One of an earlier size is cut from the current one."""

@@ -6,11 +6,11 @@ from functools import lru_cache
 
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.crypto import merkle
 from glasslog.crypto.tiles import entries_path, split_complete_entries, split_entries, tile_width
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.ledger.entry import MEMBERSHIP_START, Genesis
 from glasslog.ledger.membership import read_genesis
+from glasslog.ledger.stub import hash_stored_leaves
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
 from glasslog_reader.sources.static_tiles import TlogSource
@@ -21,7 +21,7 @@ _KEPT = 16  # cached entry bundles: building a small range of the search index r
 def has_hashes(bundle: bytes, expected: bytes) -> bool:
     """Return whether an entry bundle's leaves have the expected hashes."""
     try:
-        return merkle.hash_leaves(split_entries(bundle)) == expected
+        return hash_stored_leaves(split_entries(bundle)) == expected
     except ProtocolError:
         return False
 
@@ -36,7 +36,7 @@ def require_entries(bundle: bytes | None, name: str, expected: bytes) -> bytes:
     if bundle is None:
         raise MissingError("MIRROR-01", f"{name} is missing")
     if not has_hashes(bundle, expected):
-        if expected.startswith(merkle.hash_leaves(split_complete_entries(bundle))):
+        if expected.startswith(hash_stored_leaves(split_complete_entries(bundle))):
             raise MissingError("MIRROR-01", f"{name} is cut short")
         raise ProofError("MIRROR-01", f"{name} has entries that are not in the checkpoint's tree")
     return bundle

@@ -14,7 +14,7 @@ all matches of those that the store has met, and the earliest matches of the oth
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from itertools import islice
@@ -33,6 +33,7 @@ from glasslog.claims.index.claim_store import (
 from glasslog.claims.index.result_cache import ResultCache
 from glasslog.claims.index.typed_attestation import TITLE_KEY, digest_of, list_mentions
 from glasslog.claims.index.weights_identity import WEIGHTS_KEY, WEIGHTS_ROOT_KEY, digest_variant
+from glasslog.claims.index.withheld_claims import ID_ROLES, MENTION_ROLES, choose_roles, find_hidden
 from glasslog.encoding import codec
 from glasslog.ledger.entry import ENDING_START
 from glasslog.predicates.examiner_results import Replay
@@ -169,6 +170,7 @@ class IndexedClaimStore(MemoryClaimStore):
             for query in self._list_queries(kind, value, _as_types(type_uri)):
                 self._search(query, authors)
             self._answered.add(question)
+        self._check_withheld(type_uri, value, choose_roles(kind), authors)
         if kind == ANYWHERE_KEY:
             return sorted(super().every(type_uri))
         if kind == WEIGHTS_ROOT_KEY:
@@ -181,6 +183,7 @@ class IndexedClaimStore(MemoryClaimStore):
         if question not in self._answered:
             self._search(Query(frozenset([digest[1]]), _MENTION, types=_as_types(type_uri)), authors)
             self._answered.add(question)
+        self._check_withheld(type_uri, digest[1], MENTION_ROLES, authors)
         return sorted(super().mentioning(digest, type_uri))
 
     def named(self, statement: bytes, authors: Authors | None = None) -> Sequence[int]:
@@ -192,7 +195,16 @@ class IndexedClaimStore(MemoryClaimStore):
             if authors is None or authors.has_members:
                 self._search_envelopes(statement)
             self._answered.add(question)
+        self._check_withheld(None, statement, ID_ROLES, authors)
         return sorted(super().named(statement))
+
+    def _check_withheld(
+        self, type_uri: str | None, digest: bytes | None, roles: Collection[int], authors: Authors | None
+    ) -> None:
+        """Raise OperatingError LOOKUP-05 if a stub may answer a query. The searches are wider, and pass over stubs."""
+        withheld = self._lookup.withheld
+        if (hidden := find_hidden(withheld.list_hidden(), type_uri, digest, roles, authors)) is not None:
+            withheld.refuse(hidden)
 
     def every(
         self, type_uri: str | None = None, publisher: str | None = None, authors: Authors | None = None
@@ -210,6 +222,7 @@ class IndexedClaimStore(MemoryClaimStore):
                 self.load(self._lookup.search_all_publishers(query))
                 for each in filter(is_publisher, self._lookup.relied_on):
                     self._search_author(query, each)
+        self._check_withheld(type_uri, None, (), Authors(frozenset([publisher])) if publisher else authors)
         return iter(sorted(super().every(type_uri, publisher)))
 
     def has(self, index: int) -> bool:
@@ -300,7 +313,7 @@ class IndexedClaimStore(MemoryClaimStore):
         if not query.digests:
             return False
         if query not in self._sampled:
-            found, is_complete = self._lookup.sample_publishers(query)
+            found, is_complete = self._lookup.sample_publishers(replace(query, skips_withheld=True))
             self.load(found)
             self._sampled[query] = is_complete
         return self._sampled[query]
@@ -309,7 +322,7 @@ class IndexedClaimStore(MemoryClaimStore):
         """Load the matches of one author, or else of all members, unless an earlier search has done that."""
         key = None if author is None else self._author_keys.get(author, author)
         is_of_members = key is None or not is_publisher(key)
-        question = replace(query, digests=frozenset(), author=key, members_only=is_of_members)
+        question = replace(query, digests=frozenset(), author=key, members_only=is_of_members, skips_withheld=True)
         if not query.digests:
             if question not in self._answered:
                 self.load(self._find(question))

@@ -14,6 +14,7 @@ from glasslog.encoding.codec import Value
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement
 from glasslog.errors import DecodeError
 from glasslog.ledger.entry import STATEMENT_START, read_entry, read_valid_entry
+from glasslog.ledger.stub import Stub
 from glasslog.predicates.base import Predicate, read_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, TENSORS
 from glasslog.predicates.files_digest import find_files_digest, list_identifying_files, list_weight_files
@@ -41,6 +42,7 @@ class Entry:
     For a credited envelope, ``author``, ``id`` and ``statement`` are the publisher's (PB8), ``envelope`` is the
     envelope's own ID, and ``disowned_at`` is the log index of the key set that disowns it, if any. A rejected envelope
     stays its sponsor's entry, and ``rejection`` has the error code and the reason.
+    The stand-in for a restated entry has its ``stub``, the IDs in that, and the restatement's statement (WH6).
     """
 
     index: int
@@ -52,6 +54,7 @@ class Entry:
     envelope: bytes | None = None
     disowned_at: int | None = None
     rejection: str | None = None
+    stub: Stub | None = None
 
     @classmethod
     def parse(cls, index: int, leaf: bytes, *, is_checked: bool = False) -> Entry | None:
@@ -66,7 +69,11 @@ class Entry:
     def credited(self, credit: Credit, disowned_at: int | None = None) -> Entry:
         """Return the publisher's attestation in this envelope, which the acceptance rule has given this credit."""
         inner = unwrap(self.statement)
-        return Entry(self.index, credit.author, statement_id(inner), inner, self.leaf, credit, self.id, disowned_at)
+        withheld = None if self.stub is None else self.stub.envelope
+        identifier = statement_id(inner) if withheld is None else withheld.id
+        return Entry(
+            self.index, credit.author, identifier, inner, self.leaf, credit, self.id, disowned_at, stub=self.stub
+        )
 
     @property
     def type(self) -> str:

@@ -24,6 +24,7 @@ from glasslog.search_index.search_keys import Role, list_words
 from glasslog_host.errors import refuse
 from glasslog_reader.searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
 from glasslog_reader.searching.query import Query, read_author
+from glasslog_reader.searching.withheld_entries import WithheldEntries
 
 # The limits of one search across all publishers
 SAMPLE_BUNDLES_MAX = 32
@@ -40,6 +41,8 @@ _SUBJECT = frozenset([Role.SUBJECT])
 
 class RawSearcher(Protocol):
     """Searches that see an envelope as the index does: as its sponsor's entry."""
+
+    withheld: WithheldEntries
 
     def plan(self, query: Query, authors: Collection[str] | None = None) -> tuple[set[int], set[int]]:
         """Return the entry bundles that the search index lists for a query, and the bundles that are not indexed.
@@ -337,8 +340,9 @@ class _History:
         """Apply and yield the further envelopes in the entry bundles below ``end``. An interrupted call is repeated."""
         if end <= self._next_bundle:
             return
-        query, bundles = Query().for_envelopes(self._id), range(self._next_bundle, end)
+        query, bundles = Query(skips_withheld=True).for_envelopes(self._id), range(self._next_bundle, end)
         for entry in self._publishers.log.find(query, bundles, self.sponsors):
+            self._apply_withheld(entry.index + 1)
             if entry.index < self._start or not self.may_count(entry):
                 continue
             if entry.index not in self._outcomes:
@@ -346,7 +350,23 @@ class _History:
                 self._apply_admissions(_read_name(entry), entry.index)
                 self._outcomes[entry.index] = _apply(self._registry, entry, self._genesis_hash)
             yield entry, self._outcomes[entry.index]
+        self._apply_withheld(end * TILE_WIDTH)
         self._next_bundle = end
+
+    def _apply_withheld(self, end: int) -> None:
+        """Apply the withheld envelopes below a log index, which the search has met by now (WH6)."""
+        for entry in self._publishers.log.withheld.list_explained():
+            envelope = entry.stub.envelope
+            is_due = self._start <= entry.index < end and entry.index not in self._outcomes
+            if not is_due or envelope is None or envelope.publisher != self._id:
+                continue
+            self._apply(self._waiting_key_sets, entry.index)
+            for name in self.listed_names:
+                self._apply_admissions(name, entry.index)
+            try:
+                self._outcomes[entry.index] = self._registry.apply(entry.index, entry.author, envelope)
+            except ProtocolError as error:
+                self._outcomes[entry.index] = f"{error.code}: {error.fact}"
 
     def _replay_within_limit(self, end: int) -> None:
         for entry, outcome in self.replay(end):

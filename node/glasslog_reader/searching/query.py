@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from hashlib import sha256
 
+from glasslog.claims.index.typed_attestation import STAND_IN_START
 from glasslog.claims.index.weights_identity import Weights, digest_variant
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE
@@ -16,6 +17,7 @@ from glasslog.ledger.entry import STATEMENT_START
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import unwrap
 from glasslog.search_index.search_keys import Role
+from glasslog.withholding.withheld_entry import WithheldEntry
 from glasslog_reader.searching.log_entry import Entry, read_id
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
@@ -27,7 +29,7 @@ _AFTER_TYPE_KEY = re.compile(codec.encode("predicateType") + b"(?=(.{0,%d}))" % 
 
 def read_author(leaf: bytes) -> str:
     """Return the member in an attestation's prefix, without decoding the rest; empty for any other leaf."""
-    if not leaf.startswith(STATEMENT_START):
+    if not leaf.startswith((STATEMENT_START, STAND_IN_START)):
         return ""
     _, length, at = codec.read_head(leaf, len(STATEMENT_START))
     return leaf[at : at + length].decode(errors="replace")
@@ -69,6 +71,8 @@ class Query:
     history: ``publisher`` is the ID that envelopes must claim, and ``text`` is an ID or a label that leaves must have.
     With ``type_prefix``, a type must begin with that; the search index can only rule out the known types.
     A leaf that has none of the ``fragments`` may be skipped without being decoded.
+    ``inner_types`` are the types that are sought in envelopes. A caller that sets ``skips_withheld`` decides itself
+    what an explained stub means for its answer; for any other, a stub that may match is an error (WH4).
     """
 
     digests: frozenset[bytes] = frozenset()
@@ -81,6 +85,8 @@ class Query:
     text: bytes = b""
     fragments: frozenset[bytes] = frozenset()
     type_prefix: str = ""
+    inner_types: frozenset[str] = frozenset()
+    skips_withheld: bool = False
 
     def for_envelopes(self, publisher: bytes | None = None) -> Query:
         """Return the query for the envelopes, of one publisher or of all, that can carry a match.
@@ -88,11 +94,27 @@ class Query:
         The index has an envelope's inner ID as a mention, and neither its inner type nor its inner predicate's name.
         """
         roles = self.roles | {Role.MENTION} if Role.ID in self.roles else self.roles
-        return Query(self.digests, roles, types=frozenset([ENVELOPE_TYPE]), publisher=publisher, text=publisher or b"")
+        outer = Query(self.digests, roles, types=frozenset([ENVELOPE_TYPE]), publisher=publisher, text=publisher or b"")
+        return replace(outer, inner_types=self.types - {ENVELOPE_TYPE}, skips_withheld=self.skips_withheld)
+
+    def may_match_stub(self, entry: WithheldEntry) -> bool:
+        """Return whether a withheld entry may meet every condition except ``author``, by what its stub says."""
+        envelope = entry.stub.envelope
+        if entry.stub.type == ENVELOPE_TYPE:
+            is_sought = ENVELOPE_TYPE in self.types and entry.may_have_type(self.inner_types)
+            if not is_sought or (envelope is not None and self.publisher not in (None, envelope.publisher)):
+                return False
+        elif not entry.may_have_type(self.types or {self.type_prefix} - {""}):
+            return False
+        return (not self.digests or entry.may_have_digest(self.digests, self.roles)) and entry.may_have_words(
+            self.words
+        )
 
     def may_match_inside(self, envelope: Entry) -> bool:
         """Return whether an envelope's attestation would match if it were credited. Nothing is verified."""
         inner_id = read_id(envelope.statement, "predicate", "statement", "digest", STATEMENT)
+        if envelope.stub is not None and envelope.stub.envelope is not None:
+            inner_id = envelope.stub.envelope.id
         if inner_id is None or "predicateType" not in (inner := unwrap(envelope.statement)):
             return False
         return self.matches(Entry(envelope.index, envelope.author, inner_id, inner, b"", envelope=envelope.id))

@@ -6,6 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import lru_cache
+from heapq import merge
 from pathlib import Path
 
 from glasslog.crypto.tiles import TILE_WIDTH, tile_width
@@ -20,6 +21,7 @@ from glasslog_reader.searching.attested_index import SHARDS_PER_BUNDLE, Attested
 from glasslog_reader.searching.log_entry import ENTRIES_CACHED, Entry
 from glasslog_reader.searching.query import Query, locate_types, read_author
 from glasslog_reader.searching.verified_bundle_reader import ProvedLog
+from glasslog_reader.searching.withheld_entries import WithheldEntries
 
 HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log that hold one publisher's credited envelopes
 _NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
@@ -56,6 +58,7 @@ class RawSearch:
         self._signed: set[int] = set()  # the log indices whose signatures are verified
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
+        self.withheld = WithheldEntries(log, self._find_readable)
 
     def parse(self, index: int, leaf: bytes) -> Entry | None:
         """Return the result of ``Entry.parse``, cached because one verdict finds the same entries many times."""
@@ -88,7 +91,18 @@ class RawSearch:
         self, query: Query, bundles: Iterable[int], admit: Callable[[int, bytes], bool] | None = None
     ) -> Iterator[Entry]:
         """Yield the matches in some entry bundles. ``admit`` is asked before a leaf is decoded."""
-        return self._verify(query, self._list_leaves(query, bundles), admit)
+        for number, leaves in self._list_leaves(query, bundles):
+            yield from self._add_restated(query, number, self._verify(query, leaves, admit))
+
+    def _find_readable(self, query: Query) -> Iterator[Entry]:
+        for _, leaves in self._list_leaves(query, set[int]().union(*self.plan(query))):
+            yield from self._verify(query, leaves, None)
+
+    def _add_restated(self, query: Query, bundle: int, found: Iterator[Entry]) -> Iterator[Entry]:
+        """Return an entry bundle's matches with its restated ones, in log order. Raises as ``WithheldEntries.meet``."""
+        if bundle not in self._log.stubs:
+            return found
+        return merge(self.withheld.meet(bundle, query), found, key=lambda entry: entry.index)
 
     def select_within(self, allowances: Allowances, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
         """Yield the members' own matches that their allowances admit, and skip the bundles of exhausted members."""
@@ -107,12 +121,13 @@ class RawSearch:
                 skipped = exhausted - allowances.validators
                 needed = self._skip_authors(query, set(waiting), skipped) | allowances.bundles
                 waiting = [number for number in waiting if number in needed]
-            leaves = (
-                (index, leaf)
-                for index, leaf in self._list_leaves(query, waiting[:count])
-                if not (exhausted and allowances.is_excluded(purpose, read_author(leaf), index))
-            )
-            yield from self._verify(query, leaves, admit)
+            for number, leaves in self._list_leaves(query, waiting[:count]):
+                allowed = (
+                    (index, leaf)
+                    for index, leaf in leaves
+                    if not (exhausted and allowances.is_excluded(purpose, read_author(leaf), index))
+                )
+                yield from self._add_restated(query, number, self._verify(query, allowed, admit))
             del waiting[:count]
             count = _BATCH
 
@@ -126,17 +141,22 @@ class RawSearch:
         is_cheaper = len(others) <= len(unread) * SHARDS_PER_BUNDLE
         return mixed | (self._narrow(query, unread, others) if is_cheaper else unread)
 
-    def _list_leaves(self, query: Query, bundles: Iterable[int]) -> Iterator[tuple[int, bytes]]:
-        """Yield the leaves that may have one of the query's types, each with its log index."""
+    def _list_leaves(self, query: Query, bundles: Iterable[int]) -> Iterator[tuple[int, list[tuple[int, bytes]]]]:
+        """Yield entry bundles' numbers, each with the leaves that may have one of the query's types by log index.
+
+        A bundle with a stub is never skipped, because its bytes do not show what it may have.
+        """
         if query.author is not None:
             bundles = (at for at in bundles if at not in self._authors or query.author in self._authors[at])
         possible = (at for at in bundles if at not in self._types or query.list_positions(self._types[at]))
         for number, leaves in self._log.read_bundles(sorted(possible), query.may_match):
-            if len(types := self._types.get(number) or locate_types(leaves)) <= _TYPES_KEPT_MAX:
-                self._types[number] = types
-            if number not in self._authors:
-                self._authors[number] = frozenset(filter(None, map(read_author, leaves)))
-            yield from ((number * TILE_WIDTH + at, leaves[at]) for at in query.list_positions(types))
+            types = self._types.get(number) or locate_types(leaves)
+            if number not in self._log.stubs:
+                if len(types) <= _TYPES_KEPT_MAX:
+                    self._types[number] = types
+                if number not in self._authors:
+                    self._authors[number] = frozenset(filter(None, map(read_author, leaves)))
+            yield number, [(number * TILE_WIDTH + at, leaves[at]) for at in query.list_positions(types)]
 
     def _verify(
         self, query: Query, leaves: Iterable[tuple[int, bytes]], admit: Callable[[int, bytes], bool] | None
@@ -172,7 +192,7 @@ class RawSearch:
             for found in {each for pattern in _PUBLISHER_TEXTS for each in pattern.findall(data)}:
                 self._places[found].append(number)
             self._scanned.add(number)
-        return bundles.intersection(self._places.get(text, ()))
+        return bundles.intersection([*self._places.get(text, ()), *self._log.stubs])
 
     def _suggest_copy(self) -> str:
         if self._label.startswith(UNIX_PREFIX):

@@ -15,6 +15,7 @@ from glasslog.crypto.tiles import TILE_WIDTH, HashReader, entries_path, split_en
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.ledger.block import Header
 from glasslog.ledger.entry import ENDING_START, HEADER_START, MEMBERSHIP_START, SIGNED_START, read_prefix
+from glasslog.ledger.stub import STUB_START, Stub, find_stubs, hash_stored_leaves
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.searching.bundle_cache import BundleCache
@@ -46,6 +47,8 @@ class ProvedLog(SourceReader):
     A checkpoint does not show that an entry's author signed it, so searches and listings return only what has passed
     ``read_signed``.
 
+    A withheld entry is returned as its stub, and noted in ``stubs``.
+
     A missing or altered file is OperatingError LOOKUP-02. If the reader ``is_listing``, it is ProtocolError MIRROR-01
     or TILE-03, and no bundle is kept on disk. The constructor also raises as ``read_published``.
 
@@ -65,6 +68,7 @@ class ProvedLog(SourceReader):
         self._trusted_tiles = self._verify_tiles() if is_listing else None
         self.may_close: Callable[[int, bytes], bool] = lambda _bundle, _kind: True
         self._bundles = BundleCache(uses_file=not is_listing)
+        self.stubs: dict[int, dict[int, Stub]] = {}  # of the bundles that were read, by their number and the log index
         self._proved: dict[int, bytes] = {}  # the digest of each bundle that was proved
         self._tile = lru_cache(_TILES_CACHED)(self._read_tile)
         self._starting_with = lru_cache(_TILES_CACHED)(self._scan_bundle)
@@ -112,6 +116,8 @@ class ProvedLog(SourceReader):
         if TILE_WIDTH <= size <= self.checkpoint.size and self.extends(size, root):
             self._bundles, earlier._bundles = earlier._bundles, BundleCache()
             self._bundles.discard(size // TILE_WIDTH)  # it may have grown
+            for number in earlier.stubs:  # the order may have been lifted
+                self._bundles.discard(number)
 
     def is_cached(self, number: int) -> bool:
         """Return whether an entry bundle can be read without a request."""
@@ -151,7 +157,7 @@ class ProvedLog(SourceReader):
                     yield number, self._leaves_of(number)
                     continue
                 data = self._read_bundle(number)
-                if data is None or not self._is_proved(number, data) or may_match(data):
+                if data is None or number in self.stubs or not self._is_proved(number, data) or may_match(data):
                     yield number, self._keep(number, data)
 
     def entry(self, index: int) -> bytes | None:
@@ -194,27 +200,35 @@ class ProvedLog(SourceReader):
             OperatingError: LOOKUP-02 if this copy does not show that; as ``read_bundles``.
         """
         leaf = self.entry(index) or b""
+        self._find_signer(index, leaf)
+        return leaf
+
+    def identify_stub(self, index: int) -> tuple[str, int]:
+        """Return the member who signed the entry that a stub replaces, and its number. Raises as ``read_signed``."""
+        return self._find_signer(index, self.entry(index) or b"")
+
+    def _find_signer(self, index: int, leaf: bytes) -> tuple[str, int]:
         try:
-            self._check_author(index, leaf)
+            return self._check_author(index, leaf)
         except ProtocolError as error:
             if error.code in ("MIRROR-01", "TILE-03") and self._is_listing:
                 raise
             fact = f"{self._source.label} does not show that the entry at log index {index} was signed by its author"
             step = "do not rely on the entry; `glasslog audit` shows whether this copy or the log itself is broken"
             refuse("LOOKUP-02", f"{fact}: {error.fact}", step)
-        return leaf
 
-    def _check_author(self, index: int, leaf: bytes) -> None:
+    def _check_author(self, index: int, leaf: bytes) -> tuple[str, int]:
         if self._last_block is None or index not in self._last_block.indices:
             if (place := self.locate(index)) is None:
                 raise ProofError("AUDIT-05", "it is in no block")
             self._last_block = self._signed_block(place)
         indices, header, hashes = self._last_block
         position = index - indices.start
-        is_in_block = hashes.startswith(merkle.hash_leaf(leaf), position * merkle.HASH_BYTES)
-        has_prefix = not leaf.startswith(SIGNED_START)
+        is_in_block = hashes.startswith(hash_stored_leaves([leaf]), position * merkle.HASH_BYTES)
+        has_prefix = not leaf.startswith((SIGNED_START, STUB_START))
         if not is_in_block or (has_prefix and read_prefix(leaf)[1:] != (header.author, header.first + position)):
             raise ProofError("AUDIT-05", f"it does not belong to block {header.seq} of {header.author}")
+        return header.author, header.first + position
 
     def _verify_block(self, block: BlockPlace) -> _SignedBlock:
         end = block.first_index + block.leaves - 1
@@ -274,7 +288,7 @@ class ProvedLog(SourceReader):
 
     def _read_tile(self, level: int, index: int, width: int) -> bytes:
         if level == 0 and (leaves := self._bundles.get(index)) is not None:
-            return merkle.hash_leaves(leaves)
+            return hash_stored_leaves(leaves)
         if self._trusted_tiles is not None:
             return self._trusted_tiles.tile(level, index)
         return self._source.tile(level, index, width) or b""
@@ -287,7 +301,7 @@ class ProvedLog(SourceReader):
         try:
             leaves = split_entries(data)
             if len(leaves) == width and not self._is_proved(number, data):
-                self._prove(number, merkle.hash_leaves(leaves))
+                self._prove(number, hash_stored_leaves(leaves))
                 self._proved[number] = blake3(data).digest()
         except ProtocolError as error:
             fact = f"{path} of {label} cannot be proved against the checkpoint: {error.fact}"
@@ -295,6 +309,8 @@ class ProvedLog(SourceReader):
         if len(leaves) != width:
             self._refuse(ProofError, "MIRROR-01", f"{path} of {label} has {len(leaves)} entries instead of {width}")
         self._bundles.put(number, leaves)
+        if (stubs := find_stubs(leaves, number * TILE_WIDTH)) or number in self.stubs:
+            self.stubs[number] = stubs
         return leaves
 
     def _refuse(self, listing_error: type[ProtocolError], listing_code: str, fact: str) -> NoReturn:
@@ -321,10 +337,18 @@ class ProvedLog(SourceReader):
         for number in range(first // TILE_WIDTH, last // TILE_WIDTH + places.step, places.step):
             is_needed = self.is_cached(number) or (len(starts) > 1 and number <= self._last_founding_bundle)
             if is_needed or self.may_close(number, kind):
-                for index in self._starting_with(number, starts)[:: places.step]:
-                    if index in places:
-                        return index
+                found = next((at for at in self._starting_with(number, starts)[:: places.step] if at in places), None)
+                if kind != b"header":
+                    self._require_entries(number, places if found is None else range(first, found, places.step))
+                if found is not None:
+                    return found
         return None
+
+    def _require_entries(self, number: int, passed: range) -> None:
+        """Check that the stubs that a search has passed replace entries. A hidden height end would change dates."""
+        for index in self.stubs.get(number, ()):
+            if index in passed and self.locate(index) is None:
+                self._refuse(ProofError, "MIRROR-01", f"{self._source.label} withholds leaf {index}, which is no entry")
 
     @cached_property
     def _last_founding_bundle(self) -> int:

@@ -8,7 +8,7 @@ from functools import cached_property
 from time import monotonic
 
 from glasslog.codes import find_next_step
-from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.crypto.tiles import TILE_WIDTH, WITHHELD_FOLDER
 from glasslog.limits import LEAF_BYTES_MAX
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
@@ -18,7 +18,14 @@ from glasslog_host.http.http_messages import Condense, HttpResponse, NoResponseE
 from glasslog_host.http.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
 from glasslog_host.http.http_routes import hide_login
 from glasslog_reader.sources.git_checkout import require_unaltered
-from glasslog_reader.sources.static_tiles import DamagedLogError, TlogSource, find_compression, name_bundle, name_tile
+from glasslog_reader.sources.static_tiles import (
+    BlockedError,
+    DamagedLogError,
+    TlogSource,
+    find_compression,
+    name_bundle,
+    name_tile,
+)
 
 _NEXT = "check the address and try again, or use a local copy of the log"
 _MISSING = (403, 404, 410)  # buckets that forbid listing answer 403 for a missing file
@@ -164,7 +171,7 @@ class LogAddress(TlogSource):
         others = ", ".join(self._other_copies[:_COPIES_NAMED])
         step = f"read another copy of the log: {others}" if others else "ask a member for another copy of the log"
         proxied = "" if answer.proxy is None else ", from the server or your proxy"
-        return OperatingError("SOURCE-02", f"{url} is unavailable for legal reasons (HTTP 451{proxied})", step)
+        return BlockedError("SOURCE-02", f"{url} is unavailable for legal reasons (HTTP 451{proxied})", step)
 
     @cached_property
     def _other_copies(self) -> list[str]:
@@ -192,7 +199,7 @@ class LogAddress(TlogSource):
 
 def _may_miss(path: str) -> bool:
     """Return whether a file is optional: a partial tile, which the full tile replaces, or a side file."""
-    return path != _CHECKPOINT and (".p/" in path or not path.startswith("tile/"))
+    return path != _CHECKPOINT and (".p/" in path or path.startswith(WITHHELD_FOLDER) or not path.startswith("tile/"))
 
 
 def _is_damage(answer: HttpResponse) -> bool:

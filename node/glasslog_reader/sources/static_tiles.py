@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
@@ -57,6 +58,10 @@ def name_tile(size: int, level: int, index: int) -> tuple[str, int]:
 
 class DamagedLogError(OperatingError):
     """A node has answered that a part of its log is damaged."""
+
+
+class BlockedError(OperatingError):
+    """A server has answered that a file is unavailable for legal reasons."""
 
 
 class TlogSource(ABC):
@@ -137,10 +142,21 @@ class TlogSource(ABC):
         return None
 
     def entries(self, index: int, width: int) -> bytes | None:
+        """Return an entry bundle, or else its version with stubs (WH8)."""
+        try:
+            found = self._read_entries(index, width, has_stubs=False)
+        except BlockedError as blocked:
+            with suppress(OperatingError):
+                if (found := self._read_entries(index, width, has_stubs=True)) is not None:
+                    return found
+            raise blocked from None
+        return self._read_entries(index, width, has_stubs=True) if found is None else found
+
+    def _read_entries(self, index: int, width: int, *, has_stubs: bool) -> bytes | None:
         """Return an entry bundle, falling back to a prefix of the full bundle if the partial one was deleted."""
-        found = self.read(entries_path(index, width), size_max=BUNDLE_BYTES_MAX)
+        found = self.read(entries_path(index, width, has_stubs=has_stubs), size_max=BUNDLE_BYTES_MAX)
         if found is None and width < TILE_WIDTH:
-            full = self.read(entries_path(index), size_max=BUNDLE_BYTES_MAX)
+            full = self.read(entries_path(index, has_stubs=has_stubs), size_max=BUNDLE_BYTES_MAX)
             found = None if full is None else _first_entries(full, width)
         return found
 

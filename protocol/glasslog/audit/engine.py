@@ -26,6 +26,7 @@ from glasslog.audit.parallel_ranges import (
 from glasslog.audit.published_checkpoint import CheckpointCheck
 from glasslog.audit.reconfigurations import ProposalChain, check_epochs
 from glasslog.audit.report import NEVER_CHECKED, NO_ARCHIVE, FindingKind, ProvenEquivocation, Report
+from glasslog.audit.stubs import check_notices
 from glasslog.audit.tile_check import Tree
 from glasslog.consensus.equivocation_evidence import add_caveat, decode_evidence
 from glasslog.crypto.tiles import join_entries
@@ -132,7 +133,7 @@ class _AuditRun:
                 self._adopt(result)
             else:
                 self.feed(runs_until(self.source, self.walk.index, last, membership_hashes))
-            if self.report.findings.count:
+            if self.report.findings.count or self.walk.stubs.size_findings.count:
                 return
             state = self._current_state()
             if state is not None and state.edge.size <= marked:
@@ -154,6 +155,7 @@ class _AuditRun:
         self.walk.skip(result.end, result.epoch_history, result.tips, result.budgets, result.blocks, result.entries)
         self.walk.keep_evidence(result.evidence)
         self.walk.evidence_left += result.evidence_left
+        self.walk.stubs.adopt(result.stubs, result.notices)
         self.report.certificates += result.certificates
         if result.certified[0]:
             self.report.certified, self.report.certified_height = result.certified
@@ -182,13 +184,15 @@ class _AuditRun:
 
     def conclude(self) -> Report:
         """Complete and return the report."""
+        self.report.followers = self.clocks.followers
+        self.walk.stubs.report(self.report, self.walk.epoch_history)
         if self.archive is not None and self.walk.membership is not None and not self.walk.is_unread:
             _compare_tips(self.archive, self.walk, self.report)
-            _compare_budgets(self.archive, self.walk, self.report)
+            if not self.report.has_unexplained_stub:
+                _compare_budgets(self.archive, self.walk, self.report)
         check_epochs(self.report, self.source, self.walk.epoch_history)
         downgrade_after_gap(self.report, self.source, self.published.checkpoint, self.walk.ended)
         _fill(self.report, self.walk, self.tree)
-        self.report.followers = self.clocks.followers
         report_clocks(self.report, self.clocks)
         _list_unchecked(self.report, self.published, self.policy, self.finality)
         return self.report
@@ -212,6 +216,7 @@ def audit_against(report: Report, source: Source, others: Sequence[Side], policy
         for fact in comparison.votes.contradictions:
             report.findings.add("AUDIT-23", where, fact)
         _note_comparison(report, where, comparison)
+    check_notices(report, logs[1:])
 
 
 def _note_comparison(report: Report, where: str, comparison: Comparison) -> None:

@@ -15,10 +15,11 @@ from glasslog.audit.log_source import Source
 from glasslog.crypto import merkle
 from glasslog.crypto.checkpoint import Checkpoint, check_line
 from glasslog.crypto.identity import TYPE_ED25519, VerifierKey
-from glasslog.crypto.merkle import HASH_BYTES, SubtreeHash, hash_leaves
+from glasslog.crypto.merkle import HASH_BYTES, SubtreeHash
 from glasslog.crypto.signed_note import Note, NoteLine
 from glasslog.crypto.tiles import Edge, HashReader, split_entries
 from glasslog.errors import ProofError, ProtocolError
+from glasslog.ledger.stub import hash_stored_leaves
 from glasslog.trust.policy import Bft, PolicyMember
 
 TWO_ROOTS = "two-roots"
@@ -208,7 +209,7 @@ def _hash_subtrees(source: Source, size: int, whole: int) -> SubtreeHash:
     for run in source.runs():
         if run.first_index >= whole:
             break
-        hashes = hash_leaves(split_entries(run.bundle))
+        hashes = hash_stored_leaves(split_entries(run.bundle))
         end = run.first_index + len(hashes) // HASH_BYTES
         for low, high in asked:
             first, last = max(low, run.first_index), min(high, end)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 
@@ -11,6 +12,7 @@ from glasslog.audit.budget_use import Budgets, BudgetUse
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.log_source import LeafRun
 from glasslog.audit.report import FindingKind, Findings
+from glasslog.audit.stubs import STUBS_MAX, StubCollector
 from glasslog.audit.tile_check import Tree, differing
 from glasslog.crypto import merkle
 from glasslog.crypto.identity import verify_ed25519
@@ -39,10 +41,12 @@ from glasslog.ledger.entry import (
 )
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.stub import Stub, find_stubs, hash_stored_leaves, measure_entries, read_stub
 from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.epoch_reader import read_change, read_epoch
+from glasslog.withholding.notices import NOTICE_MARK
 
 _LONG_TEXT = 0x78  # the head of a text of 24 to 255 bytes
 _STRUCTURAL_STARTS = frozenset(
@@ -100,6 +104,7 @@ class LeafScan:
         self.entries = 0
         self.evidence: list[tuple[int, bytes]] = []
         self.evidence_left = 0  # evidence entries beyond their authors' limit
+        self.stubs = StubCollector()
         self._accusations: Counter[bytes] = Counter()
         self._tree = tree
         self._findings = findings
@@ -123,6 +128,7 @@ class LeafScan:
         self.genesis, self.membership, self.epoch_history = genesis, epoch_history[-1].members, epoch_history
         self.index, self.height, self.last_ending = state.edge.size, state.height, state.ending
         self._is_resumed = True
+        self.stubs.start = self.index
 
     def current_state(self, final: tuple[int, bytes] | None) -> AuditState | None:
         """Return the current audit state, or None in the middle of a height."""
@@ -167,7 +173,7 @@ class LeafScan:
             self.ended = self.index
             self._lose("AUDIT-01", self.index, fact, FindingKind.MISSING)
         leaves = self._split(run.bundle)
-        hashes = merkle.hash_leaves(leaves)
+        hashes = hash_stored_leaves(leaves)
         at = self._found(leaves, hashes) if self.membership is None else 0
         if _EVIDENCE in run.bundle:
             self.keep_evidence(enumerate(leaves, run.first_index))
@@ -178,6 +184,8 @@ class LeafScan:
                 self._take_structural(leaves[boundary], hashes[boundary * HASH_BYTES : (boundary + 1) * HASH_BYTES])
                 at = boundary + 1
         self._take_entries(leaves[at:], hashes[at * HASH_BYTES :])
+        if (self.stubs.entries or self.stubs.start) and NOTICE_MARK in run.bundle:
+            self.stubs.keep_notices(enumerate(leaves, run.first_index))
 
     def finish(self, size: int) -> None:
         """End the scan, and check the number of leaves against the ``size`` that the copy claims."""
@@ -216,7 +224,7 @@ class LeafScan:
         """
         whole = split_complete_entries(bundle)
         stored = self._tree.stored_leaf_hashes(self.index, self.index + len(whole)) if whole else b""
-        place = next(differing(stored, merkle.hash_leaves(whole)), len(whole)) if stored else len(whole)
+        place = next(differing(stored, hash_stored_leaves(whole)), len(whole)) if stored else len(whole)
         return place, place == len(whole)
 
     def _lose(self, rule: str, index: int, fact: str, shows: FindingKind) -> None:
@@ -296,6 +304,8 @@ class LeafScan:
 
     def _take_structural(self, leaf: bytes, leaf_hash: bytes) -> None:
         kind = leaf[:2]
+        if stubs := find_stubs(self._pending, self.index - len(self._pending)):
+            self._require_entries(min(stubs), leaf)
         if kind == HEADER_START:
             self._take_header(leaf, leaf_hash)
         elif kind == ENDING_START:
@@ -311,6 +321,17 @@ class LeafScan:
                 "AUDIT-03", self.index, "a genesis, membership or reconfiguration leaf is not allowed inside a height"
             )
             self._take_entries([leaf], leaf_hash)
+
+    def _require_entries(self, first_stub: int, following: bytes) -> None:
+        """Stop unless the pending stubs replace entries. The root still matches, so the log would get the blame.
+
+        Raises:
+            ScanAbortedError: A stub replaces another kind of leaf.
+        """
+        with suppress(DecodeError):
+            if decode_header_leaf(following)[0].count == len(self._pending):
+                return
+        self._lose("AUDIT-26", first_stub, "this copy withholds a leaf that is not an entry", FindingKind.MISSING)
 
     def _take_header(self, leaf: bytes, leaf_hash: bytes) -> None:
         assert self.membership is not None
@@ -335,7 +356,7 @@ class LeafScan:
             for listener in self._listeners:
                 listener.take_block(block)
         self._audit_chain(header, index, Ref(header.author, header.seq, sha256(leaf).digest()))
-        self._audit_share(header, index, sum(map(len, entries)) + 2 * len(entries) + 2 + len(leaf))
+        self._audit_share(header, index, measure_entries(entries) + 2 + len(leaf))
 
     def _audit_header(self, leaf: bytes, index: int) -> Header | None:
         """Check a header leaf, and return the header even if its signature or author is wrong, to continue the scan."""
@@ -383,6 +404,10 @@ class LeafScan:
             try:
                 statement, items = check_entry(entry, header.author, header.first + place, rules)
             except ProtocolError as error:
+                if (stub := read_stub(entry)) is not None:
+                    self._take_stub(first + place, header, place, stub)
+                    statements += [None] if items_left >= 0 else []
+                    continue
                 are_valid = False
                 newer = _names_newer_kind(entry)
                 fact = "a kind of leaf that only newer software reads" if newer else str(error)
@@ -394,6 +419,17 @@ class LeafScan:
             if items_left >= 0:
                 statements.append(statement)
         return AuditedBlock(first, header, entries, statements) if are_valid else None
+
+    def _take_stub(self, index: int, header: Header, place: int, stub: Stub) -> None:
+        if len(self.stubs.entries) >= STUBS_MAX:
+            self._findings.at_leaf("AUDIT-26", index, f"over {STUBS_MAX:,} entries are withheld", FindingKind.MISSING)
+            raise ScanAbortedError("too many entries are withheld")
+        self.stubs.add(index, header, place, stub)
+
+    @property
+    def _size_findings(self) -> Findings:
+        """Where findings about sizes go. A stub's length is not signed, and must not accuse an author."""
+        return self.stubs.size_findings if self.stubs.entries else self._findings
 
     def _audit_chain(self, header: Header, index: int, ref: Ref) -> None:
         assert self.membership is not None
@@ -420,7 +456,7 @@ class LeafScan:
     def _audit_share(self, header: Header, index: int, body_bytes: int) -> None:
         assert self.membership is not None
         if body_bytes > BLOCK_BYTES_MAX:
-            self._findings.at_leaf(
+            self._size_findings.at_leaf(
                 "AUDIT-09", index, f"a block of {body_bytes} bytes exceeds the limit of {BLOCK_BYTES_MAX}"
             )
         member = self.membership.member(header.author)
@@ -429,7 +465,7 @@ class LeafScan:
         self._block_sizes.setdefault(header.author, []).append(body_bytes)
         if member is not None and (after[0] > member.quota_entries or after[1] > member.quota_bytes):
             fact = f"{header.author} has {after[0]} entries and {after[1]} bytes in this height, but its quota is"
-            self._findings.at_leaf("AUDIT-09", index, f"{fact} {member.quota_entries} and {member.quota_bytes}")
+            self._size_findings.at_leaf("AUDIT-09", index, f"{fact} {member.quota_entries} and {member.quota_bytes}")
 
     # --- epochs -----------------------------------------------------------------------------------
 
@@ -499,6 +535,7 @@ class LeafScan:
         self.index += 1
         self.height += 1
         ending = self._audit_ending(leaf, index, epoch_info)
+        self.stubs.date(0 if ending is None else ending.time)
         self._check_size(index)
         if ending is not None and self.membership is not None and self.membership.has_budgets:
             self._check_budgets(self.membership, index, ending.time)
@@ -551,7 +588,7 @@ class LeafScan:
         if entries > HEIGHT_ENTRIES_MAX or taken > HEIGHT_BYTES_MAX:
             fact = f"height {self.height} has {entries} entries and {taken} bytes,"
             fact = f"{fact} but the limits are {HEIGHT_ENTRIES_MAX} and {HEIGHT_BYTES_MAX}"
-            self._findings.at_leaf("AUDIT-09", index, fact)
+            self._size_findings.at_leaf("AUDIT-09", index, fact)
 
     def _check_budgets(self, membership: Membership, index: int, time: int) -> None:
         """Charge each author for its blocks in a height of this time (L18)."""
@@ -563,7 +600,7 @@ class LeafScan:
             paid_until = self.budgets.add(author, BudgetUse.of_height(time, cost))
             if not budget.is_within_budget(paid_until, time):
                 fact = f"{author} exceeds its byte budget in height {self.height}"
-                self._findings.at_leaf("AUDIT-09", index, fact)
+                self._size_findings.at_leaf("AUDIT-09", index, fact)
 
 
 def _name_format(leaf: bytes) -> str | None:

@@ -32,7 +32,7 @@ class ClosedHeight:
 
 @dataclass(frozen=True, slots=True)
 class AuditedBlock:
-    """A block that starts at leaf ``first_index``, with entries that are canonical and by its author.
+    """A block that starts at leaf ``first_index``, with entries that are canonical and by its author, or stubs.
 
     ``statements`` are the values of its first entries, or of all, from validation. Listeners must not change them.
     """

@@ -9,10 +9,11 @@ from glasslog.audit.log_source import Source
 from glasslog.audit.report import Finding, FindingKind, Report
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.crypto.checkpoint import Checkpoint
-from glasslog.crypto.merkle import HASH_BYTES, hash_leaves
+from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.tiles import TILE_WIDTH, split_entries
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import ENDING_START, GENESIS_START, Genesis, HeightEnd, decode_leaf
+from glasslog.ledger.stub import hash_stored_leaves
 
 # Rules that depend on earlier leaves or on the whole log, and so fail after a gap without any tampering.
 _BY_OTHERS = {f"AUDIT-{number:02}" for number in (1, 2, 3, 4, 5, 7, 8, 9, 10, 12, 14, 17, 19, 21, 25)}
@@ -90,5 +91,5 @@ def _find_gap(source: Source, checkpoint: Checkpoint) -> _Gap | None:
 def _hash_leaves(source: Source) -> Iterator[tuple[bytes, bytes]]:
     for run in source.runs():
         leaves = split_entries(run.bundle)
-        hashes = hash_leaves(leaves)
+        hashes = hash_stored_leaves(leaves)
         yield from ((leaf, hashes[at * HASH_BYTES : (at + 1) * HASH_BYTES]) for at, leaf in enumerate(leaves))

@@ -22,6 +22,7 @@ from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.log_source import LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
 from glasslog.audit.reconfigurations import HeightRecorder, RangeEvents
 from glasslog.audit.report import Report
+from glasslog.audit.stubs import read_leaf
 from glasslog.audit.tile_check import Tree
 from glasslog.crypto.merkle import HASH_BYTES, hash_leaves
 from glasslog.crypto.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
@@ -31,10 +32,12 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.stub import read_stub
 from glasslog.ledger.timestamps import ClockDeclaration
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 from glasslog.reconfiguration.epoch_reader import read_next_members
 from glasslog.reconfiguration.messages import Change
+from glasslog.withholding.withheld_entry import WithheldEntry
 
 _read_genesis = lru_cache(1)(read_genesis)  # the same for every range of a log
 
@@ -60,7 +63,7 @@ class RangeResult:
     ``assumed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
     that ends at the checkpoint's size, if it is in the range. ``epoch_history`` are the epochs that began in the range.
     ``heights`` are for a ``ProposalChain``; ``tip`` is its position after a range that starts at the genesis.
-    ``budgets`` is what each author spent in the range.
+    ``budgets`` is what each author spent in the range. ``stubs`` and ``notices`` are those of a ``StubCollector``.
     """
 
     start: AuditState
@@ -80,6 +83,8 @@ class RangeResult:
     heights: RangeEvents = ()
     tip: tuple[int, bytes] | None = None
     budgets: Mapping[str, BudgetUse] = field(default_factory=dict[str, BudgetUse])
+    stubs: tuple[WithheldEntry, ...] = ()
+    notices: tuple[tuple[int, bytes], ...] = ()
 
 
 def summarise_range(
@@ -106,6 +111,8 @@ def summarise_range(
         clocks,
         epoch_history=walk.epoch_history[start.epoch :],
         budgets=dict(walk.budgets.uses),
+        stubs=tuple(walk.stubs.entries.values()),
+        notices=tuple(walk.stubs.notices),
     )
 
 
@@ -199,7 +206,7 @@ def audit_range(source: Source, task: RangeTask, first: int, last: int) -> Range
     except ProtocolError, ScanAbortedError:
         return None
     end = walk.current_state(None if finality is None else finality.final)
-    if report.findings.count or end is None or end.edge.size < last:
+    if report.findings.count or walk.stubs.size_findings.count or end is None or end.edge.size < last:
         return None
     events = () if heights is None else heights.events
     return replace(summarise_range(start, end, walk, report, clocks, at_checkpoint.closed), part=part, heights=events)
@@ -209,7 +216,8 @@ def is_prefix_of(source: Source, result: RangeResult) -> bool:
     """Return whether a saved range is a usable prefix of this log, by its first leaves and its stored tiles.
 
     A range is unusable if it was audited with an archive and the source has none, or the reverse. It is also unusable
-    if it predates the log's first reconfiguration, because it lacks the proposal digests.
+    if it predates the log's first reconfiguration, because it lacks the proposal digests, and if a stub
+    of it is gone.
     """
     founding = read_genesis_leaves(source)
     try:
@@ -218,6 +226,8 @@ def is_prefix_of(source: Source, result: RangeResult) -> bool:
         return False
     end, epoch_history = result.end.edge, estimate_epochs(source)
     if result.tip is None and epoch_history and end.size < epoch_history[-1].begins:
+        return False
+    if any(read_leaf(source, entry.index) != entry.stub.encode() for entry in result.stubs):
         return False
     is_founded_alike = result.start == _state_at_genesis(source, founding, membership)
     return is_founded_alike and end.size <= source.size and _read_edge(source, end.size) == end
@@ -286,7 +296,12 @@ def encode_range(result: RangeResult) -> bytes:
     epoch_history: list[Value] = [[epoch_info.begins, *epoch_info.leaves] for epoch_info in result.epoch_history]
     tip: list[Value] = [*(result.tip or ())]
     budgets: list[Value] = [[author, use.paid_until] for author, use in sorted(result.budgets.items())]
-    return codec.encode([*states, tips, evidence, numbers, declarations, leads, epoch_history, tip, budgets])
+    stubs: list[Value] = [
+        [each.index, each.author, each.number, each.time, each.stub.encode()] for each in result.stubs
+    ]
+    notices: list[Value] = [[index, leaf] for index, leaf in result.notices]
+    checked = tips, evidence, numbers, declarations, leads, epoch_history, tip, budgets
+    return codec.encode([*states, *checked, stubs, notices])
 
 
 def decode_range(data: bytes) -> RangeResult:
@@ -319,15 +334,25 @@ def decode_range(data: bytes) -> RangeResult:
     tip = (stated.uint("view"), stated.bytes("digest")) if stated.left else None
     stated.end()
     budgets = {item.name("author"): BudgetUse(item.uint("paid until")) for item in _arrays(reader, "budgets")}
+    stubs = tuple([_read_saved_stub(item) for item in _arrays(reader, "stubs")])
+    notices = tuple([(item.uint("index"), item.bytes("leaf")) for item in _arrays(reader, "notices")])
     reader.end()
     for epoch_info in epoch_history:
         clocks.enter_epoch(epoch_info)
     clocks.declarations.sort(key=lambda declaration: declaration[0])
     end = replace(end, epoch=1 + len(epoch_history))
     found = (blocks, entries, evidence, left, certificates, (size, height))
-    return RangeResult(
+    result = RangeResult(
         start, end, {}, tips, *found, end.closed, clocks, epoch_history=epoch_history, tip=tip, budgets=budgets
     )
+    return replace(result, stubs=stubs, notices=notices)
+
+
+def _read_saved_stub(reader: ArrayReader) -> WithheldEntry:
+    place = reader.uint("index"), reader.name("author"), reader.uint("number"), reader.uint("time")
+    if (stub := read_stub(reader.bytes("stub"))) is None:
+        raise DecodeError("WIRE-01", "a saved stub is damaged")
+    return WithheldEntry(*place, stub)
 
 
 def _read_saved_epoch(reader: ArrayReader) -> EpochMembership:

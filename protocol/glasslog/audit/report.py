@@ -12,6 +12,7 @@ from glasslog.bundle.verifier import Finalizer
 from glasslog.ledger.clock_rule import ClockRuleTracker
 from glasslog.ledger.independence import EpochLabels, name_jurisdiction
 from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS, Date
+from glasslog.withholding.withheld_entry import WithheldEntry
 
 NO_TRUTH = "No audit shows that an attestation is true."
 NO_ARCHIVE = "certificates and proposals: this is the log alone, without a node's archive"
@@ -19,6 +20,7 @@ NEVER_CHECKED = "signatures inside third parties' signed statements, and the nod
 _HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken only by two copies together
 _FORMATS = {"AUDIT-02", "AUDIT-04", "AUDIT-25"}  # broken by leaves of an unknown format
 FINDINGS_MAX = 100  # one flipped byte makes few; a forged replica would make millions
+_WITHHELD_NAMED = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,8 @@ RULES: dict[str, AuditRule] = {
         ("AUDIT-23", "the certificates of two copies must not conflict", "A4, A14, A16"),
         ("AUDIT-24", "stored approvals must be by a quorum, and for the logged reconfiguration", "Y7, Y8"),
         ("AUDIT-25", "a reconfiguration must extend the previous height, and commit to the next members", "Y2, Y8"),
+        ("AUDIT-26", "f + 1 validators must confirm the stub of every withheld entry", "WH3, WH7"),
+        ("AUDIT-27", "a stub and its notices must describe the entry that another copy has", "WH2, WH7"),
     )
 }
 
@@ -236,7 +240,7 @@ class Report:
     last height's time in milliseconds. ``cosigned`` is a time, in seconds, by which an honest validator had signed the
     published checkpoint. ``hole`` is the first leaf of a gap. ``epochs`` omits the first epoch. ``outdated`` is True if
     the trust policy is of an earlier epoch than the checkpoint; ``renewal`` is the command that updates it.
-    ``labels`` say how independent each epoch's validators were (L17).
+    ``labels`` say how independent each epoch's validators were (L17). ``withheld`` are the copy's stubs (WH7).
     """
 
     label: str
@@ -269,6 +273,7 @@ class Report:
     convicted: list[ProvenEquivocation] = field(default_factory=list[ProvenEquivocation])
     epochs: list[AuditedEpoch] = field(default_factory=list[AuditedEpoch])
     labels: EpochLabels = field(default_factory=EpochLabels)
+    withheld: list[WithheldEntry] = field(default_factory=list[WithheldEntry])
     outdated: bool = False
     advice: str | None = None  # the next step, if the trust policy's witnesses do not confirm the log
     renewal: str = "glasslog log policy update --policy POLICY --log LOG"
@@ -276,8 +281,23 @@ class Report:
 
     @property
     def state(self) -> str:
-        """The verdict's JSON value. Only an audit can call a log intact."""
-        return self.verdict.value if self.is_audited else "unaudited"
+        """The verdict's JSON value. Only an audit can call a log intact, and only if it has read every entry."""
+        if not self.is_audited:
+            return "unaudited"
+        return "intact-except-withheld" if self.withheld and self.verdict is Verdict.INTACT else self.verdict.value
+
+    @property
+    def has_unexplained_stub(self) -> bool:
+        """Whether an entry is withheld, and too few validators confirm what it is."""
+        return any(not entry.is_explained for entry in self.withheld)
+
+    @property
+    def withheld_sentences(self) -> list[str]:
+        """A sentence that names the withheld entries; none if there are none."""
+        titles = [entry.title for entry in self.withheld[:_WITHHELD_NAMED]]
+        if len(self.withheld) > _WITHHELD_NAMED:
+            titles.append(f"{len(self.withheld) - _WITHHELD_NAMED:,} more")
+        return [f"This copy withholds {', '.join(titles)}."] if titles else []
 
     @property
     def is_confirmed(self) -> bool:
@@ -357,23 +377,31 @@ class Report:
     @property
     def sentence(self) -> str:
         """The verdict and its limits, as text."""
-        return " ".join([self.conclusion, *self.labels.cautions(), NO_TRUTH])
+        return " ".join([self.conclusion, *self.withheld_sentences, *self.labels.cautions(), NO_TRUTH])
 
     @property
     def conclusion(self) -> str:
         """The verdict as text."""
         names = ", ".join(f"{signer.name} ({name_jurisdiction(signer.jurisdiction)})" for signer in self.finalized_by)
         match self.verdict:
+            case Verdict.INTACT if self.withheld:
+                shown = (
+                    f"The log {self.origin} up to size {self.published} is what {names} finalized, where it was read."
+                )
             case Verdict.INTACT:
                 shown = f"The log {self.origin} up to size {self.published} is what {names} finalized, leaf by leaf."
             case Verdict.BROKEN if self.is_split:
                 shown = f"The log {self.origin} has forked: validators finalized two versions. Rely on neither for now."
+            case Verdict.BROKEN if self._is_caused_by("AUDIT-27"):
+                shown = f"A withheld entry is described falsely: {self._cause}."
             case Verdict.BROKEN:
                 shown = "This copy is not what its authors and validators signed: do not rely on it."
             case Verdict.UNABLE if self.is_partial:
                 shown = (
                     f"This copy cannot be read completely: {self._cause}. That does not show that anybody altered it."
                 )
+            case Verdict.UNABLE if self._is_caused_by("AUDIT-26"):
+                shown = f"Nothing can be concluded from what this copy lacks: {self._cause}."
             case Verdict.UNABLE if self.shows is FindingKind.UNCONFIRMED:
                 shown = f"This copy is complete, but the trust policy does not confirm it: {self._cause}."
             case Verdict.UNABLE if self.policy_confirms:
@@ -383,6 +411,10 @@ class Report:
                     "This copy is self-consistent. Without a trust policy that confirms it, anybody may have made it."
                 )
         return shown
+
+    def _is_caused_by(self, rule: str) -> bool:
+        most_severe = self.findings.most_severe
+        return most_severe is not None and most_severe.rule == rule
 
     @property
     def _cause(self) -> str:
@@ -411,6 +443,8 @@ class Report:
 
     @property
     def _confirming_step(self) -> str:
+        if self._is_caused_by("AUDIT-26"):
+            return "audit another copy, and check this one's stubs against it with --against"
         if self.outdated:
             return f"update the trust policy, and repeat this: {self.renewal}"
         if self.advice is not None:
@@ -428,7 +462,7 @@ class Report:
     def to_value(self) -> dict[str, object]:
         """Return the report as a JSON object."""
         return {
-            "verdict": self.verdict.value,
+            "verdict": self.state if self.withheld else self.verdict.value,
             "status": self.status,
             "path": self.label,
             "network": self.network,
@@ -459,6 +493,7 @@ class Report:
             "findings": [finding.to_value() for finding in self.findings.kept],
             "findings_count": self.findings.count,
             "clock_findings": [asdict(note) for note in self.clocks],
+            **({"withheld": [entry.to_value() for entry in self.withheld]} if self.withheld else {}),
             "notices": self.notices,
             "not_checked": self.unchecked,
             "comparisons": [comparison.to_value() for comparison in self.comparisons],

@@ -231,15 +231,17 @@ class HashReader:
 
 @dataclass(frozen=True, slots=True)
 class TilePath:
-    """A parsed tlog-tiles path: a tile or, if ``level`` is None, an entry bundle."""
+    """A parsed tlog-tiles path: a tile or, if ``level`` is None, an entry bundle, which may be one with stubs."""
 
     level: int | None
     index: int
     width: int
+    has_stubs: bool = False
 
 
+WITHHELD_FOLDER = "tile/withheld"
 _PATH = re.compile(
-    r"tile/(entries|[0-9]|[1-5][0-9]|6[0-3])/((?:x[0-9]{3}/){0,6}[0-9]{3})(?:\.p/([1-9][0-9]{0,2}))?", re.ASCII
+    r"tile/(entries|withheld|[0-9]|[1-5][0-9]|6[0-3])/((?:x[0-9]{3}/){0,6}[0-9]{3})(?:\.p/([1-9][0-9]{0,2}))?", re.ASCII
 )
 
 
@@ -250,9 +252,13 @@ def tile_path(level: int, index: int, width: int = TILE_WIDTH) -> str:
     return f"tile/{level}/{_index_path(index, width)}"
 
 
-def entries_path(index: int, width: int = TILE_WIDTH) -> str:
-    """Return the path of an entry bundle (C2SP tlog-tiles, "Log entries")."""
-    return f"tile/entries/{_index_path(index, width)}"
+def entries_path(index: int, width: int = TILE_WIDTH, *, has_stubs: bool = False) -> str:
+    """Return the path of an entry bundle (C2SP tlog-tiles, "Log entries").
+
+    One with stubs has another path, because its bytes would hash wrongly for a standard client (withholding.md, WH8).
+    """
+    folder = WITHHELD_FOLDER if has_stubs else "tile/entries"
+    return f"{folder}/{_index_path(index, width)}"
 
 
 def parse_tile_path(path: str) -> TilePath:
@@ -264,7 +270,7 @@ def parse_tile_path(path: str) -> TilePath:
     # A full tile has no suffix, and a leading group of zeros would be a second spelling.
     if match[2].startswith("x000") or index > SIZE_MAX or (match[3] and width >= TILE_WIDTH):
         raise DecodeError("TILE-02", "not a canonical tlog-tiles path")
-    return TilePath(None if level == "entries" else int(level), index, width)
+    return TilePath(int(level) if level.isdigit() else None, index, width, has_stubs=level == "withheld")
 
 
 def _index_path(index: int, width: int) -> str:

@@ -54,6 +54,7 @@ _PLACES = {
     "weight-watermark-receipt:v1": "weight_watermark.WeightWatermarkReceipt",
     "weight-watermark-finding:v1": "examiner_results.WeightWatermarkFinding",
     "pin:v1": "pin.Pin",
+    "withholding:v1": "withholding.Withholding",
 }
 _PLACE_BY_TYPE = {TYPE_PREFIX + name: place for name, place in _PLACES.items()}
 

@@ -6,12 +6,14 @@ keeps in memory or on disk, and can always rebuild from the log.
 
 from __future__ import annotations
 
+from hashlib import sha256
 from struct import Struct
 from typing import NamedTuple, Protocol
 
 import cbor2
 
 from glasslog.errors import AdmissionError
+from glasslog.ledger.stub import WithheldEnvelope
 from glasslog.publishers.statements import (
     ParsedAdmission,
     PublisherEntry,
@@ -22,6 +24,7 @@ from glasslog.publishers.statements import (
 )
 
 _NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _SPONSORS = b"n", b"k", b"f", b"s", b"a"
+_WITHHELD = b"w"
 DISOWNED_PREFIX = b"d"
 _RANGE = Struct(">QQ")  # disowned log indices: packed, so that adding a range need not decode the earlier ones
 
@@ -83,7 +86,7 @@ class Registry:
         self._table: Table = {} if table is None else table
         self._checks_sequence = checks_sequence
 
-    def apply(self, index: int, author: str, entry: PublisherEntry) -> Credit | None:
+    def apply(self, index: int, author: str, entry: PublisherEntry | WithheldEnvelope) -> Credit | None:
         """Apply the entry that the member ``author`` logged at ``index``, and return an envelope's credit.
 
         Raises:
@@ -91,11 +94,18 @@ class Registry:
         """
         if isinstance(entry, VerifiedEnvelope):
             return self._accept(author, entry)
+        if isinstance(entry, WithheldEnvelope):
+            return self._accept_withheld(index, author, entry)
         if isinstance(entry, ParsedAdmission):
             self._admit(index, author, entry)
         else:
             self._replace_keys(index, entry)
         return None
+
+    def withheld_credit(self, index: int) -> Credit | None:
+        """Return the credit of the withheld envelope at a log index; None if it did not count."""
+        data = self._table.get(_WITHHELD + index.to_bytes(8))
+        return None if data is None else Credit(*cbor2.loads(data))
 
     def name(self, name: str) -> NameRecord | None:
         """Return the state of a name; None if it was never admitted."""
@@ -152,6 +162,18 @@ class Registry:
         for key, start in dict(sorted(key_set.disowned, reverse=True)).items():  # each key's earliest index
             row = DISOWNED_PREFIX + publisher + key
             self._table[row] = (self._table.get(row) or b"") + _RANGE.pack(start, index)
+
+    def _accept_withheld(self, index: int, author: str, withheld: WithheldEnvelope) -> Credit:
+        """Apply a withheld envelope, without which the key's later envelopes would have the wrong numbers."""
+        key_set = self.key_set(withheld.publisher)
+        names = () if key_set is None else key_set.names
+        name = next((name for name in names if sha256(name.encode()).digest() == withheld.name_hash), None)
+        if name is None:
+            raise AdmissionError("ENVELOPE-07", "the publisher's key set does not list the name in a withheld envelope")
+        envelope = VerifiedEnvelope(name, withheld.publisher, withheld.key, withheld.seq, withheld.id, {})
+        credit = self._accept(author, envelope)
+        self._table[_WITHHELD + index.to_bytes(8)] = cbor2.dumps(credit)
+        return credit
 
     def _accept(self, author: str, envelope: VerifiedEnvelope) -> Credit:
         name, publisher, key = envelope.name, envelope.publisher, envelope.key

@@ -11,8 +11,10 @@ from hashlib import sha256
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Map
+from glasslog.errors import MissingError
 from glasslog.ledger.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, DecodedEntry
-from glasslog.search_index.search_keys import TYPE_BYTES, Role, find_searchable, make_key
+from glasslog.ledger.stub import Stub, read_stub
+from glasslog.search_index.search_keys import KEY_BYTES, TYPE_BYTES, Role, find_searchable, make_key
 from glasslog.search_index.shards import POSTING_ENDS
 from glasslog.search_index.text_cache import TextCache, WordCache
 
@@ -48,6 +50,20 @@ class TermCounter:
             elif start == SEALED_START and isinstance(content, bytes):
                 self._keys[_NO_TYPE][Role.SEALER].append(_AUTHOR_KEYS[author])
                 self._keys[_NO_TYPE][Role.ID].append(make_key(Role.ID, content))
+        elif (stub := read_stub(leaf)) is not None:
+            self._add_stub(stub)
+
+    def _add_stub(self, stub: Stub) -> None:
+        """Count the terms that a withheld entry had, so that the index stays the one that validators attested."""
+        keys = [(term[:KEY_BYTES], term[KEY_BYTES]) for term in stub.list_terms()]
+        type_key = next((key for key, role in keys if role == Role.TYPE), None)
+        if type_key is None:
+            raise MissingError(
+                "SITE-04", "a withheld entry has too many search terms to keep, so no index can be built"
+            )
+        for key, role in keys:
+            if role <= Role.TYPE:
+                self._keys[type_key[:TYPE_BYTES]][role].append(key)
 
     def finish(self) -> list[bytes]:
         """Return the postings, as sorted runs. They are the same in a small and a large range."""

@@ -16,6 +16,7 @@ from typing import cast
 
 from glasslog.claims.verdict.objections import Level, Objection
 from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.errors import WITHHELD_CODE
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.publishers import Admission
@@ -23,7 +24,7 @@ from glasslog.predicates.withdrawal import WITHDRAWAL_PREFIX
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, is_objected_to, replace_reasons
 from glasslog_api.verify.rules.checkpoint_age import find_age_problem
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.selection import Find, Outcome, select_rule
@@ -100,6 +101,19 @@ class LogJudge:
 
     def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Outcome:
         """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""
+        try:
+            return self._judge_download(files, proof, known)
+        except OperatingError as error:
+            if error.code != WITHHELD_CODE:
+                raise
+            # A withheld description can only add objections, so those that are found without it stand (WH5).
+            with self.witnessed.withheld.passing_descriptions(), self.signed.withheld.passing_descriptions():
+                outcome = self._judge_download(files, proof, known)
+            if isinstance(outcome, VerificationError) and is_objected_to(outcome):
+                return outcome
+            raise
+
+    def _judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Outcome:
         search = DownloadSearch(self.witnessed, files, proof)
         search.move_to(self.signed).check_extends_proof(self.request.policy.path)
         outcome = self.judge(search, files, known)

@@ -14,9 +14,8 @@ from queue import Empty, SimpleQueue
 from threading import Thread
 from typing import NamedTuple
 
-from glasslog.claims.verdict.objections import Level
 from glasslog_api.verify.request import KnownCopies, LogCopy, Request
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, is_objected_to
 from glasslog_host.errors import OperatingError
 from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader.sources import open_source
@@ -144,8 +143,7 @@ def _is_final(failure: VerificationError) -> bool:
             return True  # One validator cannot forge a fork, and the user must learn of it.
         if reason.code.startswith("LOCATION-"):
             return True  # The model's files could not be fetched.
-    objecting = {each["code"] for each in failure.objections if each["level"] != Level.NOTE}
-    return failure.status == REFUSED and any(reason.code in objecting for reason in failure.reasons)
+    return is_objected_to(failure)
 
 
 def _is_about_model(failure: VerificationError) -> bool:

@@ -102,7 +102,7 @@ class RelayConnection(RelayRequests):
                 open_verified(who, journal, self.name, find_policy(who), index + 1) as lookup,
                 as_operating(),
             ):
-                is_logged = entry_bundle(data).entry == lookup.leaf(index)
+                is_logged = lookup.has_leaf(index, entry_bundle(data).entry)
             if not is_logged:
                 fact = f"{self.name} sent another entry for log index {index} than the verified log has"
                 raise ClientError("PUBLISHER-02", fact, _SEND_AGAIN, status=_DENIED)

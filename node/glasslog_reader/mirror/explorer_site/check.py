@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import sha256
 from itertools import pairwise
@@ -14,6 +14,7 @@ from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.errors import ProtocolError
 from glasslog.ledger.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
 from glasslog.ledger.entry import Genesis, StatementEntry, decode_leaf
+from glasslog.ledger.stub import find_stubs
 from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, hand_over_path
 from glasslog.limits import MESSAGE_BYTES_MAX
@@ -73,12 +74,14 @@ class VoteFinder:
         self._copy = copy
         self._seen: set[int] = set()
         self._authors: dict[int, str] = {}
+        self.stubs: set[int] = set()
 
     def leaves(self, bundle: int) -> list[bytes]:
         """Return the verified leaves of an entry bundle."""
         leaves = self._copy.leaves(bundle)
         if bundle not in self._seen:
             self._seen.add(bundle)
+            self.stubs.update(find_stubs(leaves, bundle * TILE_WIDTH))
             for index, leaf in enumerate(leaves, bundle * TILE_WIDTH):
                 if (declaration := read_clock_declaration(leaf)) is not None:
                     self._authors[index] = declaration.author
@@ -92,7 +95,9 @@ class VoteFinder:
         return self._authors
 
 
-def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: dict[int, str]) -> Iterator[Fault]:
+def check_dates(
+    copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: dict[int, str], stubs: set[int]
+) -> Iterator[Fault]:
     """Compare the date list with the leaves, and verify each day's checkpoint. ``data`` is the list as served."""
     listed = None if data is None else DateList.decode(data)
     if listed is None or listed.encode() != data:
@@ -104,7 +109,7 @@ def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: d
     validators = {member.name for epoch_info in epochs.epoch_history for member in epoch_info.members.validators}
     possible = {index for index in votes if index < listed.size}
     required = {index for index in possible if votes[index] in validators}  # a node lists only these
-    if not required <= set(listed.votes) <= possible or len(set(listed.votes)) < len(listed.votes):
+    if not required <= set(listed.votes) <= possible | stubs or len(set(listed.votes)) < len(listed.votes):
         yield Fault("SITE-03", f"{DATES} does not list the log's entries about voting rules")
     present = epochs.policy_of(epochs.epoch_history[-1])
     for day, size in listed.notes.items():
@@ -242,13 +247,26 @@ def _check(
 
     votes, epochs = VoteFinder(copy), Epochs(genesis, epoch_history)
     index = check_index(read, copy.size, votes.leaves, progress)
+    declarations, faults = votes.finish(), list[Fault]()
+    if votes.stubs and (index.uncorrected_statements or index.differing):
+        # The search terms in a stub are not signed, so a different index accuses nobody.
+        fact = f"the search index cannot be checked, because entry {min(votes.stubs)} is withheld"
+        faults.append(Fault("SITE-06", fact))
+        index = replace(index, false_statements=(), differing=())
     digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, epoch_info)
     expected_policy = format_page_policy(genesis, epoch_info, read_page_policy(page))
     expected = Network(expected_policy, epoch_info.members.genesis_hash, genesis.origin, copies)
     release = None if page is None else identify_release(page, expected)
-    faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, epoch_history, epoch_info)]
-    faults += [*check_dates(copy, epochs, dates, votes.finish()), *check_epochs(copy, epochs), *check_witnessed(copy)]
+    faults += [
+        *_check_index(index, head, copy.size),
+        *_check_policy(POLICY, policy, genesis, epoch_history, epoch_info),
+    ]
+    faults += [
+        *check_dates(copy, epochs, dates, declarations, votes.stubs),
+        *check_epochs(copy, epochs),
+        *check_witnessed(copy),
+    ]
     if network is None:
         faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'damaged, or not the explorer'}"))
     elif (network.origin, network.genesis) != (genesis.origin, epoch_info.members.genesis_hash):

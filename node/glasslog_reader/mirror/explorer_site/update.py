@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog.crypto.tiles import WITHHELD_FOLDER
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
 from glasslog.trust.policy import POLICY_BYTES_MAX, Policy
@@ -123,14 +124,10 @@ def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | Non
         return Site(page, copies, is_own)
     indexed = update_index(folder.path, copy.size, copy.leaves, progress, restore=True)
     true = tuple([attested for attested in indexed.stated if _hash_list(folder, attested.size) == attested.digest])
-    return Site(
-        page,
-        copies,
-        is_own,
-        indexed.size,
-        true,
-        tuple([attested for attested in indexed.stated if attested not in true]),
-    )
+    false = tuple([attested for attested in indexed.stated if attested not in true])
+    # Nothing here confirms the search terms in a stub, so a different index does not show that a validator erred.
+    has_stubs = next(folder.list_files(WITHHELD_FOLDER), None) is not None
+    return Site(page, copies, is_own, indexed.size, true, () if has_stubs else false)
 
 
 def _hash_list(folder: LogFolder, size: int) -> bytes:

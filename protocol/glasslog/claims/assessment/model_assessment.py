@@ -207,7 +207,7 @@ def assess(
     )
     # Most honest models have gaps, so those count only for a reader who asks for a profile's documentation.
     lacks_documentation = bool(profile) and assessment.known and judgement.result is ClaimsResult.INCOMPLETE
-    doubts = list_doubts(report, recency, lacks_documentation=lacks_documentation)
+    doubts = [*examined.doubts, *list_doubts(report, recency, lacks_documentation=lacks_documentation)]
     caveats = Caveats(doubts, recency.find_date_to_state(report, claims.now))
     if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
         return replace(assessment, answer=write_unknown(judgement, root, caveats, is_pinned=bool(pins)))

@@ -6,8 +6,8 @@ other rows, so it is cheap enough for every model of a log.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.assessment.answer.doubts import Recency, list_doubts
@@ -19,6 +19,7 @@ from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.declared_bases import LoggedWork, name_entry
 from glasslog.claims.lineage.lineage import Lineage, trace
 from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses, release_status
+from glasslog.errors import WithheldError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
 from glasslog.text.sentences import say
@@ -50,6 +51,7 @@ class ExaminedModel:
         results: The weighed findings and replays.
         statuses: The verdicts on that author's releases of it.
         flags: All its flags (Q17).
+        doubts: A sentence about a withheld entry that may add a flag, if there is one (WH5).
     """
 
     claims: Claims
@@ -58,18 +60,35 @@ class ExaminedModel:
     results: WeighedResults
     statuses: Sequence[ReleaseStatus]
     flags: Sequence[Notice]
+    doubts: Sequence[str] = ()
 
     @property
     def state(self) -> WorkState:
         """The state for a reader who has no doubts about its copy of the log."""
         if self.model.author is None and not self.flags:
             # Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
-            return WorkState("unknown", say("answer.why.unclaimed"))
-        return _choose_state(self.flags)
+            return WorkState("unknown", next(iter(self.doubts), say("answer.why.unclaimed")))
+        return _choose_state(self.flags).doubting(self.doubts)
 
 
 def examine(claims: Claims, root: bytes, publisher: str | None = None) -> ExaminedModel:
     """Trace one author's claim on a model, by default the earliest, and find its flags. Raises as ``trace``."""
+    # Results are weighed only when they are first read.
+    doubts = _doubt_withheld(claims, lambda guarded: _examine(guarded, root, publisher).results.counted)
+    return replace(_examine(claims.unguarded, root, publisher), doubts=doubts)
+
+
+def _doubt_withheld(claims: Claims, ask: Callable[[Claims], object]) -> list[str]:
+    """Return a sentence about a withheld entry on which an answer may depend, if there is one."""
+    try:
+        if claims.withheld:
+            ask(claims.guarded)
+    except WithheldError as error:
+        return [f"{error.fact[0].upper()}{error.fact[1:]}."]
+    return []
+
+
+def _examine(claims: Claims, root: bytes, publisher: str | None) -> ExaminedModel:
     claims = claims.effective()
     lineage = trace(claims, root, publisher=publisher)
     claims = claims.trusting([lineage.publisher or ""])
@@ -81,6 +100,11 @@ def examine(claims: Claims, root: bytes, publisher: str | None = None) -> Examin
 
 def examine_dataset(claims: Claims, dataset: Claim[Dataset]) -> WorkState:
     """Return a dataset attestation's state for a reader who has no doubts about its copy of the log."""
+    doubts = _doubt_withheld(claims, lambda guarded: _examine_dataset(guarded, dataset))
+    return _examine_dataset(claims.unguarded, dataset).doubting(doubts)
+
+
+def _examine_dataset(claims: Claims, dataset: Claim[Dataset]) -> WorkState:
     claims = claims.effective().trusting([dataset.author])
     results = WeighedResults()
     if (root := dataset.digest(RECORDS)) is not None:

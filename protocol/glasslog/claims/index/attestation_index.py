@@ -27,8 +27,9 @@ from glasslog.claims.index.claim_store import (
     Height,
     SearchingStore,
 )
-from glasslog.claims.index.result_cache import COSTLY_READS, ResultCache
+from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, COSTLY_READS, ResultCache
 from glasslog.claims.index.typed_attestation import Attribution, Claim, list_mentions, read_claim, read_entry
+from glasslog.claims.index.withheld_claims import GuardedStore
 from glasslog.encoding.statement import Statement
 from glasslog.ledger.entry import Genesis
 from glasslog.ledger.independence import EpochLabels
@@ -42,9 +43,11 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Key, UnreadableWithdrawal, Withdrawal, list_targets, reaches
+from glasslog.predicates.withholding import Withholding
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
+from glasslog.withholding.withheld_entry import WithheldEntry
 
 if TYPE_CHECKING:
     from glasslog.claims.index.digest_search import StatementSearch
@@ -112,6 +115,8 @@ class Claims(Listener):
         self.author: str | None = None
         self.before: int | None = None
         self._needed_authors: frozenset[str] | None = None  # see ``for_authors``
+        self.withheld: Sequence[WithheldEntry] = ()  # see ``guard``
+        self._twin = self  # of the whole: the same claims with the guard if these have none, and the reverse
 
     # --- audit listener ---
 
@@ -167,6 +172,33 @@ class Claims(Listener):
             self.add(self._reader.batch)
             self._reader.batch = Batch()
         self._is_flushed = not self._reader.batch
+
+    def guard(self, withheld: Sequence[WithheldEntry]) -> None:
+        """After an audit, make each query raise ``WithheldError`` if one of these entries may match (WH4)."""
+        if not withheld:
+            return
+        store = self.store
+        self.withheld = withheld
+        twin = self._view(None, None)
+        twin._whole, twin._twin = twin, self  # noqa: SLF001 - a copy of this object
+        self._twin, self._store = twin, cast("ClaimStore", GuardedStore(store, withheld))
+        self._cache, self._retracted_at = ResultCache(CHEAP_RESULTS_MAX), {}
+
+    @property
+    def unguarded(self) -> Claims:
+        """The same view, in which withheld entries count as absent. Nothing favourable may be concluded from it."""
+        return self._switch() if isinstance(self._store, GuardedStore) else self
+
+    @property
+    def guarded(self) -> Claims:
+        """The reverse of ``unguarded``."""
+        return self._switch() if self.withheld and not isinstance(self._store, GuardedStore) else self
+
+    def _switch(self) -> Claims:
+        view = self._view(self.author, self.before)
+        for name in ("_whole", "_store", "_cache", "_retracted_at"):
+            setattr(view, name, getattr(self._whole._twin, name))  # noqa: SLF001 - the original of this object
+        return view
 
     def search_foreign(self) -> StatementSearch | None:
         """Return a listener that finds cited attestations of third-party types in a second pass; None if unneeded.
@@ -411,9 +443,10 @@ class Claims(Listener):
         return self.now if height is None else height.time
 
     def __len__(self) -> int:
-        """Count the attestations, except validators' voting rules (V10), search index attestations and admissions."""
-        apart = (ValidatorRules, SearchIndex, Admission, UnreadableWithdrawal)
-        return self.store.counts().statements - sum(1 for kind in apart for _ in self.store.every(kind.type_uri()))
+        """Count the attestations, except validators' voting rules (V10), index attestations, notices and admissions."""
+        apart = (ValidatorRules, SearchIndex, Withholding, Admission, UnreadableWithdrawal)
+        store = self.unguarded.store
+        return store.counts().statements - sum(1 for kind in apart for _ in store.every(kind.type_uri()))
 
     @property
     def sealed_entries(self) -> int:

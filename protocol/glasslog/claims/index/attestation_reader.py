@@ -20,12 +20,20 @@ from glasslog.claims.index.claim_store import (
     SealedCommitment,
     StoredClaim,
 )
-from glasslog.claims.index.typed_attestation import Attribution, digest_of, key_title, list_mentions, read_entry
+from glasslog.claims.index.typed_attestation import (
+    STAND_IN_START,
+    Attribution,
+    digest_of,
+    key_title,
+    list_mentions,
+    read_entry,
+)
 from glasslog.claims.index.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.encoding.statement import Statement
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.ledger.membership import Membership
+from glasslog.ledger.stub import read_stub
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, SEALED, TENSORS
@@ -90,6 +98,8 @@ class ClaimsReader(Listener):
                 self._take(index, author, number + place, leaf, kept or read_entry(leaf)[2])
             elif leaf[:2] == SEALED_START:
                 self.batch.sealed.append(SealedCommitment(index, author, leaf[-_COMMITMENT_BYTES:]))
+            elif (stub := read_stub(leaf)) is not None and stub.envelope is not None:
+                self.batch.relayed.append(Relayed(index, author, stub.id, stub.envelope))
             else:
                 self.batch.others += 1
 
@@ -118,11 +128,14 @@ class ClaimsReader(Listener):
         """Collect one proved entry, in log order. An envelope that the caller has verified comes with its credit.
 
         ``ids`` are those of its attestation and of the envelope, and ``record`` is its predicate, if the caller has
-        computed them already.
+        computed them already. The stand-in for a restated entry needs its ``ids``.
         """
-        if leaf[:2] != STATEMENT_START:
+        if leaf[:2] not in (STATEMENT_START, STAND_IN_START):
             return
         author, number, statement = read_entry(leaf)
+        if credit is None and leaf[:2] == STAND_IN_START:
+            _read_rows(self.batch, index, author, leaf, statement, ids[0], record)
+            return
         if credit is None:
             self._take(index, author, number, leaf, statement, record)
             return

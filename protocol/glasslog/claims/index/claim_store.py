@@ -13,6 +13,7 @@ from itertools import product
 from typing import NamedTuple, Protocol
 
 from glasslog.claims.index.typed_attestation import Attribution
+from glasslog.ledger.stub import WithheldEnvelope
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.registry import Table
 from glasslog.publishers.statements import PublisherEntry
@@ -64,7 +65,7 @@ class Relayed(NamedTuple):
     at: int
     sponsor: str
     id: bytes
-    entry: PublisherEntry | str
+    entry: PublisherEntry | WithheldEnvelope | str
     rows: Batch | None = None
 
 

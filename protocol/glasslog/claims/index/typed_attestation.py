@@ -26,9 +26,10 @@ from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, list_records, rebuild_record
 from glasslog.predicates.withdrawal import Key, list_keys, read_unreadable
 from glasslog.publishers.registry import Credit
-from glasslog.publishers.statements import unwrap
+from glasslog.publishers.statements import ID_BYTES, unwrap
 
 TITLE_KEY = "title"
+STAND_IN_START = b"\x85\x00"  # of a leaf from ``withheld_claims.make_stand_in``, which no log can have
 
 
 class Attribution(NamedTuple):
@@ -101,6 +102,8 @@ def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | No
     """Return the attestation in a leaf that has already been validated, or found to be an unreadable withdrawal."""
     author, number, statement = read_entry(leaf)
     _, credit, envelope, identifier, disowned_at = attribution or Attribution(author)
+    if identifier is None and leaf.startswith(STAND_IN_START):
+        identifier = leaf[-ID_BYTES:]
     identifier = identifier or sha256(leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]).digest()
     if credit is not None:
         author, number, statement = credit.author, credit.seq, unwrap(statement)
@@ -112,7 +115,7 @@ def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | No
 
 def read_entry(leaf: bytes) -> tuple[str, int, Statement]:
     """Return an entry's author, number and statement. The leaf must have passed ``entry.check_entry``."""
-    _, author, number, statement = cbor2.loads(leaf)
+    author, number, statement = cbor2.loads(leaf)[1:4]
     return author, number, statement
 
 

@@ -31,6 +31,7 @@ from glasslog.claims.rules.rule_engine import (
 )
 from glasslog.claims.rules.signers import RELAY_REJECTED
 from glasslog.claims.rules.single_pass import Checked, SinglePass
+from glasslog.errors import WithheldError
 from glasslog.ledger.timestamps import Date, format_timestamp
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import HEAD, TENSORS
@@ -185,9 +186,12 @@ def check_claims(claims: Claims, report: Report, checked: Iterable[Checked] | No
 
     ``checked`` are the results for all single attestations in log order, if the caller has them already.
     """
+    claims = claims.unguarded
     whole = Case(LimitedClaims.over(claims.effective()), report)
     checks = SinglePass(whole, list_rules())
     results, contested = checks.conclude(map(checks.check, claims.logged.all()) if checked is None else checked)
+    if claims.withheld:
+        results = [_doubt_withheld(result, [Case(claims.effective(), report)]) for result in results]
     attributed = _drop_unused(_attribute(whole.claims, result) for result in results)
     of_trusted = sum(1 for examiner in claims.examiners for _ in claims.store.every(publisher=examiner))
     unjudged = claims.store.count_publishers()[1] - of_trusted
@@ -201,14 +205,22 @@ def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgem
     whole = Case(claims.effective(), report, [by_index[index] for index in sorted(within)])
     results: list[Result] = []
     for rule in list_rules():
-        found = (
-            instance
-            for case in (cases if rule.question is Question.CLAIMS else [whole])
-            for instance in rule.check(case)
-        )
+        checked = cases if rule.question is Question.CLAIMS else [whole]
+        found = (instance for case in checked for instance in rule.check(case))
         kept = (instance for instance in found if not instance.indices or not within.isdisjoint(instance.indices))
-        results.append(_attribute(whole.claims, Result.of(rule, dict.fromkeys(kept))))
+        result = Result.of(rule, dict.fromkeys(kept))
+        results.append(_attribute(whole.claims, _doubt_withheld(result, checked) if claims.withheld else result))
     return Judgement(report, claims.logged, _drop_unused(results))
+
+
+def _doubt_withheld(result: Result, cases: Iterable[Case]) -> Result:
+    """Return a rule's result, unless a withheld entry may change it. Its absence must not accuse an author (WH5)."""
+    try:
+        for case in cases:
+            list(result.rule.check(replace(case, claims=case.claims.guarded)))
+    except WithheldError as error:
+        return Result.of(result.rule, [RuleInstance(Outcome.UNABLE, fact=error.fact)])
+    return result
 
 
 def _drop_unused(results: Iterable[Result]) -> tuple[Result, ...]:

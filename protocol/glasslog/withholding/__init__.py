@@ -1,0 +1,1 @@
+"""Withhold one entry's bytes without hiding what it may have said (specs/protocol/withholding.md)."""
