@@ -12,10 +12,10 @@ from pathlib import Path
 from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import entry_bundle
 from glasslog.bundle.verifier import verify_bundle
-from glasslog.errors import ProtocolError
+from glasslog.errors import ProtocolError, WithheldError
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.trust.policy import Policy
-from glasslog_host.errors import RequestError, as_operating, refuse
+from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
 from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.light.trust_root import follow_to_newest
@@ -69,6 +69,8 @@ def make_from_log(log: str, entry: str, *, dated: bool = True, policy: Policy | 
             return extend_bundle(
                 unconfirmed, reader, index, (make_dated_bundle if dated else make_bundle)(reader, index)
             )
+        except WithheldError as error:
+            raise OperatingError(error.code, error.fact) from error
         except ProtocolError as error:
             step = (
                 f"give an author's entry below the published size, or audit the log: {format_command('audit', log=log)}"

@@ -247,6 +247,15 @@ class LogView(ExitStack):
             search.take_entry(entry.index, entry.author, entry.leaf, lookup.time_of(entry.index))
         return report
 
+    @staticmethod
+    def choose_status(report: Report, queries: Collection[Query], *, is_found: bool) -> int:
+        """Return a search's exit status. It is 4, for "not found", only if the whole log could be searched."""
+        if is_found or report.status != 0:
+            return report.status
+        envelopes = [query.for_envelopes() for query in queries]
+        is_hidden = any(query.may_match_stub(entry) for entry in report.withheld for query in (*queries, *envelopes))
+        return 2 if is_hidden else 4
+
     def list_limits(self) -> list[str]:
         """Return the sentences that say what the indexed answers so far do not cover; none after an audit."""
         if not self.indexed:

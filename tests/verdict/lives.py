@@ -147,8 +147,8 @@ class Life:
         self.copies[self.dishonest] = self.random.choice([CURRENT, DOWN, *DISHONEST])
 
 
-def make_life(seed):
-    life = Life(seed)
+def make_life(seed, writer=None):
+    life = Life(seed, writer or LogWriter())
     life.publish()
     releases = [life.publish, life.derive, life.merge, life.assemble, life.republish]
     steps = [*releases, life.withdraw, life.withdraw, life.withdraw, life.veto, life.flag]

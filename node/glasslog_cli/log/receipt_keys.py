@@ -10,6 +10,7 @@ import typer
 from glasslog.audit import Listener, Verdict
 from glasslog.audit.listeners import AuditedBlock
 from glasslog.encoding.statement import Statement
+from glasslog.errors import WITHHELD_CODE
 from glasslog.scitt.receipt_keys import TYPES, format_keyring, read_attestation, read_receipt_keys
 from glasslog.trust.policy import Policy, select_validators
 from glasslog_cli.options import JsonFlag, LogOption
@@ -39,6 +40,9 @@ def collect_receipt_keys(
     if report.verdict is not Verdict.INTACT:
         fact = f"{log} failed the audit against {policy}, so its keys may be forged or incomplete"
         raise RequestError("KEY-12", fact, format_command("audit", log=log, policy=policy), status=0)
+    for entry in report.withheld:
+        if entry.may_have_type(TYPES):  # it may report a key as stolen
+            raise OperatingError(WITHHELD_CODE, entry.obstacle)
     bft = select_validators(Policy.parse(read_policy_file(policy))).bft()
     names = [member.name for member in bft.members]
     keys = {

@@ -89,9 +89,10 @@ def _search_digests(sought: str, view: LogView, proofs: Path | None, *, json: bo
     with show_audit_progress() as on_progress:
         digests, algorithm = resolve_digests(sought, on_progress)
     search = Search(digests.values(), algorithm)
-    report = view.search(search, [Query(frozenset(digests.values()))])
+    queries = [Query(frozenset(digests.values()))]
+    report = view.search(search, queries)
     claim_lines, claims = _read_competing_claims(search, report, view)
-    status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
+    status = view.choose_status(report, queries, is_found=search.count > 0)
     found = _credit_publishers(search, view, None if json else _SHOWN)
     written = write_proofs(view, {hit.index for hit in found.hits}, proofs)
     if json:
@@ -163,6 +164,8 @@ def describe_completeness(sealed: int, report: Report) -> str:
     sentence = f"complete up to size {report.size}: every leaf was searched"
     if report.is_partial:
         return "incomplete: this copy of the log is partial, and the rest may have more results"
+    if report.withheld:
+        return f"incomplete: this copy withholds {report.withheld[0].title}, and a withheld entry cannot be searched"
     if report.verdict is Verdict.UNABLE:
         sentence += ", in a log that no trust policy confirms"
     if sealed:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from glasslog.audit import Report, Verdict
+from glasslog.audit import Report
 from glasslog.claims.index.name_search import NAME_HITS_MAX, NameSearch
 from glasslog.search_index.name_matching import Grade, parse_query
 from glasslog_api.proof_bundles import describe_proofs, write_proofs
@@ -49,11 +49,12 @@ def search_names(
     """Print what matches a name, and return the exit status. A suggestion does not count as found."""
     log, policy = view.target, view.policy
     used, search = describe_policy(policy), NameSearch(parse_query(text))
-    report = view.search(search, {Query(words=frozenset(words)) for words, _ in search.query.variants})
+    queries = {Query(words=frozenset(words)) for words, _ in search.query.variants}
+    report = view.search(search, queries)
     rows = list(_list_rows(search, view))
     found = [row for grade, row in rows if search.query.is_result(grade)]
     suggested = [row for grade, row in rows if not search.query.is_result(grade)]
-    status = 4 if not found and report.verdict is Verdict.INTACT else report.status
+    status = view.choose_status(report, queries, is_found=bool(found))
     written = write_proofs(view, {row.index for row in found if row.index is not None}, proofs)
     completeness = describe_completeness(search.sealed, report) if report.is_audited else _WHOLE_WORDS
     sealed = search.sealed if report.is_audited else None

@@ -160,7 +160,7 @@ class Auditor:
                 again = audit(source, listener=search, progress=progress, ahead=workers)
                 if (again.root, again.findings.count) == (report.root, 0):
                     self.collected.add_foreign(search)
-            if self.collected is not None and report.withheld:
+            if self.collected is not None:
                 apply_withheld(self.collected, report.withheld)
         if state is not None and state.resumed is not None:
             size, seconds = state.resumed

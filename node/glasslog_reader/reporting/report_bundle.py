@@ -25,6 +25,7 @@ from glasslog.audit.log_source import runs_from
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.claims import Claims
+from glasslog.claims.index.restatements import apply_withheld
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
@@ -109,6 +110,7 @@ def examine(
         claims = auditor.claims()
         followed = log.follow(order)
         report = audit(log, followed.policy, listener=claims)
+        apply_withheld(claims, report.withheld)
         report.notices += followed.notices
         order = order if complete is None else complete(claims, report)
         claims = apply_trust(claims, order.trust, report)

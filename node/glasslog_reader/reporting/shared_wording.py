@@ -19,9 +19,11 @@ from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader.reporting.safe_text import show
 
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
-_SOUND = ("intact", "known")
+_SOUND = ("intact", "intact-except-withheld", "known")
+_NAMES = {"unable": "undetermined", "intact-except-withheld": "intact except for withheld entries"}
 _TONES = {
     "intact": "plain",
+    "intact-except-withheld": "missing",
     "known": "plain",
     "consistent": "plain",
     "broken": "failed",
@@ -87,7 +89,7 @@ def name_verdict(answer: VerdictAnswer) -> str:
     """Return a verdict's display name."""
     if answer.result is not None:
         return say(f"result.{answer.result}")
-    return "undetermined" if answer.word == "unable" else answer.word
+    return _NAMES.get(answer.word, answer.word)
 
 
 def title_points(answer: VerdictAnswer) -> str:
@@ -101,7 +103,7 @@ def conclude(document: ReportDocument) -> tuple[str, str]:
     if ledger.word not in _SOUND:
         return say("page.conclusion.unverified"), find_tone(ledger)
     decisive = claims if claims.result == "contradictory" or signer.word in _SOUND else signer
-    return say("page.conclusion.whole", result=name_verdict(claims)), find_tone(decisive)
+    return say("page.conclusion.whole", ledger=name_verdict(ledger), result=name_verdict(claims)), find_tone(decisive)
 
 
 def count_links(document: ReportDocument) -> list[str]:

@@ -6,7 +6,7 @@ A search reads every entry bundle that may have a match, so it meets every stub 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -35,7 +35,7 @@ class WithheldEntries:
         self._find = find
         self._entries: dict[int, WithheldEntry] = {}
         self._stand_ins: dict[int, Entry] = {}
-        self._passes_descriptions = False
+        self._passes_all_but: Collection[bytes] | None = None
 
     def meet(self, bundle: int, query: Query) -> list[Entry]:
         """Return the restated entries of a bundle that has been read, if they match a query.
@@ -78,16 +78,21 @@ class WithheldEntries:
             refuse(WITHHELD_CODE, entry.obstacle)
 
     @contextmanager
-    def passing_descriptions(self) -> Generator[None]:
-        """Let withheld descriptions of works count as absent. Only a refusal may be concluded meanwhile (WH5)."""
-        before, self._passes_descriptions = self._passes_descriptions, True
+    def passing_descriptions(self, own: Collection[bytes]) -> Generator[None]:
+        """Let withheld descriptions count as absent, except those of a work with one of the digests ``own``.
+
+        Only a refusal may be concluded meanwhile (WH5).
+        """
+        before, self._passes_all_but = self._passes_all_but, own
         try:
             yield
         finally:
-            self._passes_descriptions = before
+            self._passes_all_but = before
 
     def _is_passed(self, entry: WithheldEntry) -> bool:
-        return self._passes_descriptions and entry.is_description
+        if self._passes_all_but is None or not entry.is_description:
+            return False
+        return not entry.may_have_digest(self._passes_all_but, _SUBJECT)
 
     def _resolve(self, index: int, stub: Stub) -> WithheldEntry:
         if index not in self._entries:

@@ -295,6 +295,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs, followed: 
         ProtocolError: as ``assess``.
         UnicodeDecodeError: the reply is not UTF-8.
     """
+    claims = claims.unguarded  # the model's state and each rule's outcome say whether a withheld entry may change them
     assessment = None
     if order.model is not None:
         assessment = assess(claims, report, order.model, publisher=order.publisher, recency=order.recency)

@@ -237,7 +237,7 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
     If tests link two artifacts (``linked_by``), their caveats are added, so that a link is not read as an accusation.
     """
     answers = (
-        VerdictAnswer("ledger", judgement.ledger.value, _ledger_words(judgement), ()),
+        VerdictAnswer("ledger", judgement.report.state, _ledger_words(judgement), ()),
         VerdictAnswer("signer", judgement.signer.value, _signer_words(judgement), ()),
         _claims_answer(judgement, assessment),
         VerdictAnswer("world", "not assessed", say("world.not-assessed"), ()),
@@ -303,6 +303,8 @@ def _ledger_words(judgement: Judgement) -> str:
     report = judgement.report
     is_consortium = report.labels.at(report.size).is_consortium
     match judgement.ledger:
+        case Verdict.INTACT if report.withheld:
+            return " ".join([report.conclusion, *report.withheld_sentences])
         case Verdict.INTACT:
             whole = say(
                 "ledger.intact" if is_consortium else "ledger.intact.controlled",

@@ -101,20 +101,18 @@ class LogJudge:
 
     def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Outcome:
         """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""
-        try:
-            return self._judge_download(files, proof, known)
-        except OperatingError as error:
-            if error.code != WITHHELD_CODE:
-                raise
-            # A withheld description can only add objections, so those that are found without it stand (WH5).
-            with self.witnessed.withheld.passing_descriptions(), self.signed.withheld.passing_descriptions():
-                outcome = self._judge_download(files, proof, known)
-            if isinstance(outcome, VerificationError) and is_objected_to(outcome):
-                return outcome
-            raise
-
-    def _judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Outcome:
         search = DownloadSearch(self.witnessed, files, proof)
+        outcome = self._judge_search(search, files, known)
+        if not isinstance(outcome, VerificationError) or all(each.code != WITHHELD_CODE for each in outcome.reasons):
+            return outcome
+
+        # A withheld description of another work can only add objections, so those found without it stand (WH5).
+        own = search.list_digests()
+        with self.witnessed.withheld.passing_descriptions(own), self.signed.withheld.passing_descriptions(own):
+            anyway = self._judge_search(DownloadSearch(self.witnessed, files, proof), files, known)
+        return anyway if isinstance(anyway, VerificationError) and is_objected_to(anyway) else outcome
+
+    def _judge_search(self, search: DownloadSearch, files: ModelFiles, known: Sequence[Objection]) -> Outcome:
         search.move_to(self.signed).check_extends_proof(self.request.policy.path)
         outcome = self.judge(search, files, known)
         if isinstance(outcome, VerificationError) and search.add_sha256():  # some attestations have no other digest

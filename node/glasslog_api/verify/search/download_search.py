@@ -52,6 +52,10 @@ class DownloadSearch(LogSearch):
         self._proof_path = locate_proof(files.location) if proof is None else proof
         self._proved = [] if self._proof is None else [self._proof.release]
 
+    def list_digests(self) -> list[bytes]:
+        """Return the download's content roots, and the digests of its largest files."""
+        return [*filter(None, self._keys.roots), *self._keys.digests]
+
     def add_sha256(self) -> bool:
         """Search by SHA-256 too from now on. Return False if this search already did."""
         if self._keys.has_sha256:

@@ -51,7 +51,7 @@ class ExaminedModel:
         results: The weighed findings and replays.
         statuses: The verdicts on that author's releases of it.
         flags: All its flags (Q17).
-        doubts: A sentence about a withheld entry that may add a flag, if there is one (WH5).
+        doubts: A sentence about a withheld entry that may change the flags, if there is one (WH5).
     """
 
     claims: Claims
@@ -68,7 +68,7 @@ class ExaminedModel:
         if self.model.author is None and not self.flags:
             # Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
             return WorkState("unknown", next(iter(self.doubts), say("answer.why.unclaimed")))
-        return _choose_state(self.flags).doubting(self.doubts)
+        return _weigh_withheld(self.claims, _choose_state(self.flags), self.doubts)
 
 
 def examine(claims: Claims, root: bytes, publisher: str | None = None) -> ExaminedModel:
@@ -88,6 +88,13 @@ def _doubt_withheld(claims: Claims, ask: Callable[[Claims], object]) -> list[str
     return []
 
 
+def _weigh_withheld(claims: Claims, state: WorkState, doubts: Sequence[str]) -> WorkState:
+    """Return a state as far as it holds whatever the withheld entries say."""
+    if doubts and not all(entry.is_description for entry in claims.withheld):
+        return WorkState("unknown", doubts[0])  # the entry may be what lifts a flag, such as a new admission
+    return state.doubting(doubts)
+
+
 def _examine(claims: Claims, root: bytes, publisher: str | None) -> ExaminedModel:
     claims = claims.effective()
     lineage = trace(claims, root, publisher=publisher)
@@ -101,7 +108,7 @@ def _examine(claims: Claims, root: bytes, publisher: str | None) -> ExaminedMode
 def examine_dataset(claims: Claims, dataset: Claim[Dataset]) -> WorkState:
     """Return a dataset attestation's state for a reader who has no doubts about its copy of the log."""
     doubts = _doubt_withheld(claims, lambda guarded: _examine_dataset(guarded, dataset))
-    return _examine_dataset(claims.unguarded, dataset).doubting(doubts)
+    return _weigh_withheld(claims, _examine_dataset(claims.unguarded, dataset), doubts)
 
 
 def _examine_dataset(claims: Claims, dataset: Claim[Dataset]) -> WorkState:

@@ -235,7 +235,7 @@ class Claims(Listener):
     def queries(self) -> ClaimQueries:
         """The store's queries. They are complete for the authors of this view, and may return others' entries too."""
         store = self.store
-        if not store.searches_index:
+        if not store.searches_index and not isinstance(store, GuardedStore):
             return store
         if self.author is not None:
             authors = Authors(frozenset([self.author]))
@@ -320,10 +320,12 @@ class Claims(Listener):
     def for_authors(self, authors: Iterable[str]) -> Claims:
         """Return this view for a caller that discards the attestations of all but these authors.
 
-        A store that searches the log then does not look for the others', so a rival's flood costs nothing. Their
-        attestations may still be returned. Of the views that are made from the result, only ``logged`` stays narrow.
+        A store that searches the log then does not look for the others', so a rival's flood costs nothing, and a
+        rival's withheld entry is no obstacle. Their attestations may still be returned. Of the views that are made
+        from the result, only ``logged`` stays narrow.
         """
-        if not self._store.searches_index or self.before is not None:
+        can_narrow = self._store.searches_index or isinstance(self._store, GuardedStore)
+        if not can_narrow or self.before is not None:
             return self
         view = self._view(self.author, None)
         view._needed_authors = frozenset(authors)  # noqa: SLF001 - a copy of this object

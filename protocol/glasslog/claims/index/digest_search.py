@@ -33,6 +33,7 @@ from glasslog.ledger.entry import (
     read_prefix,
 )
 from glasslog.ledger.independence import EpochLabels
+from glasslog.ledger.stub import STUB_START
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS
@@ -124,6 +125,8 @@ class Search(Listener):
         self._set_time(time)
 
     def _search(self, index: int, author: str, entry: bytes, digests: Iterable[bytes]) -> None:
+        if entry.startswith(STUB_START):
+            return
         before = self.count
         if self._algorithm in (None, STATEMENT) and (identifier := _read_envelope_id(entry)) in self._digests:
             self._take(index, author, entry, identifier)

@@ -78,6 +78,11 @@ class GuardedStore:
         """Pass on whatever is not a query."""
         return getattr(self._store, name)
 
+    def narrow(self, authors: Authors) -> GuardedStore:
+        """Return the queries that are complete only for some authors, which other authors' stubs do not concern."""
+        kept = [each for each in self._withheld if not each.is_explained or _may_be_by(each, authors)]
+        return self if self._applied is not None else GuardedStore(self._store, kept)
+
     def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
         """See ``ClaimQueries``."""
         authors = None if publisher is None else Authors(frozenset([publisher]), has_members=not publisher)
@@ -98,6 +103,23 @@ class GuardedStore:
         """See ``ClaimQueries``."""
         self._check(find_hidden(self._withheld, type_uri, digest[1], MENTION_ROLES))
         return self._store.mentioning(digest, type_uri)
+
+    def rejected(self) -> Iterator[tuple[int, str]]:
+        """See ``ClaimStore``."""
+        self._check(self._find_uninterpreted())
+        return self._store.rejected()
+
+    def unreadable(self) -> Iterator[tuple[int, str]]:
+        """See ``ClaimStore``."""
+        self._check(self._find_uninterpreted())
+        return self._store.unreadable()
+
+    def _find_uninterpreted(self) -> WithheldEntry | None:
+        """Return a withheld entry that may have one of glasslog's types without being well-formed."""
+        for entry in self._withheld:
+            if not entry.is_explained or (entry.stub.type is not None and entry.stub.structure is None):
+                return entry
+        return None
 
     def _check(self, hidden: WithheldEntry | None) -> None:
         if (entry := hidden or self._applied) is not None:
