@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 HERE = Path(__file__).resolve().parent
 LEVELS = ["proof", "mirror", "withdrawal"]
-FEATURES = ["publishers", "witnesses", "layouts", "packed"]
+FEATURES = ["publishers", "witnesses", "layouts", "packed", "stubs"]
 SECONDS_MAX = 120
 
 

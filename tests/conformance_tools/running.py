@@ -10,7 +10,8 @@ from support.waiting import PATIENCE
 TOOLS = Path(__file__).parent
 SUITE = TOOLS.with_name("conformance")
 PUBLISHED = json.loads((SUITE / "cases.json").read_text())
-ALL_FEATURES = [word for name in ("publishers", "witnesses", "layouts", "packed") for word in ("--feature", name)]
+FEATURES = "publishers", "witnesses", "layouts", "packed", "stubs"
+ALL_FEATURES = [word for name in FEATURES for word in ("--feature", name)]
 
 
 def run_suite(*arguments, suite=SUITE):

@@ -66,6 +66,7 @@ x-parts:  # anchors only; left out of openapi.json
       "302": *pending
       "404": *scitt_error
       "410": *scitt_error
+      "451": *scitt_error
   - &index {name: index, in: path, required: true, description: "A log index, from 0.", schema: *number, example: 18}
   - &submission {name: submission, in: path, required: true, description: The submission's name., schema: {type: string, minLength: 1}, example: http-example}
   - &version {name: version, in: query, description: "The proof bundle's version; 2 also proves the date.", schema: {type: integer, enum: [1, 2], default: 1}}
@@ -76,8 +77,9 @@ x-parts:  # anchors only; left out of openapi.json
     description: Findings of the pre-submission check to ignore.
     explode: false
     schema: {type: array, minItems: 1, maxItems: 500, items: {type: string, pattern: "^[0-9a-f]{12}$"}}
+  - &withheld {"451": {$ref: "#/components/responses/Withheld"}}
   - &bundle
-    <<: *lookup
+    <<: [*lookup, *withheld]
     "200": {description: The proof bundle., content: {application/vnd.glasslog.bundle+cbor: *bytes}}
     "409": {description: "The entry is not published yet (`HTTP-14`).", headers: *retry, content: *problem}
     "422": {description: This kind of leaf has no proof bundle., content: *problem}
@@ -86,16 +88,16 @@ x-parts:  # anchors only; left out of openapi.json
   - &binary {<<: *file, "200": {description: The file., headers: *etag, content: {application/octet-stream: *bytes}}}
   - &tile
     <<: *log
-    description: "Immutable. An entry bundle may be gzipped if `Accept-Encoding` asks for it."
+    description: "Immutable, except for `withheld/`, which replaces `entries/` for a bundle with stubs. An entry bundle may be gzipped if `Accept-Encoding` asks for it."
     parameters:
       - name: path
         in: path
         required: true
         description: A path of C2SP tlog-tiles. Its slashes may be percent-encoded.
-        schema: {type: string, pattern: '^([0-9]{1,2}|entries)/(x[0-9]{3}/)*[0-9]{3}(\.p/[0-9]{1,3})?$'}
+        schema: {type: string, pattern: '^([0-9]{1,2}|entries|withheld)/(x[0-9]{3}/)*[0-9]{3}(\.p/[0-9]{1,3})?$'}
         example: entries/000.p/4
       - *if_none_match
-    responses: *binary
+    responses: {<<: [*binary, *withheld]}
   - &ended
     <<: *log
     parameters: [{name: epoch, in: path, required: true, description: An epoch that has ended., schema: *number, example: 1}, *if_none_match]
@@ -300,7 +302,7 @@ paths:
       operationId: getEntry
       summary: "Get a leaf as JSON, or its bytes with `Accept: application/cbor`"
       parameters: [*index]
-      responses: {<<: *lookup, "200": {description: The leaf., content: {application/json: {schema: {$ref: "#/components/schemas/Entry"}}, application/cbor: *bytes}}}
+      responses: {<<: [*lookup, *withheld], "200": {description: The leaf., content: {application/json: {schema: {$ref: "#/components/schemas/Entry"}}, application/cbor: *bytes}}}
   /v1/bundles/{index}: {get: {<<: *log, operationId: getBundle, summary: Get an entry's proof bundle, parameters: [*index, *version], responses: *bundle}}
   /dates/list:
     get:
@@ -395,6 +397,7 @@ components:
     Forbidden: {description: "The token, the listener or this member's role does not allow this.", content: *problem}
     NotFound: {description: "There is no such resource, or not yet.", content: *problem}
     TooManyRequests: {description: A rate limit or daily limit is reached or a queue is full., headers: *retry, content: *problem}
+    Withheld: {description: "The node withholds the entry under an order (`WITHHOLD-01`).", content: *problem}
     HeadTooLarge: {description: "The request line and headers are too large (`HTTP-04`).", content: *problem}
     Bug: {description: "A bug in glasslog (`HTTP-99`).", content: *problem}
     Unavailable: {description: "The server is full, or something that it needs has failed.", headers: *retry, content: *problem}
