@@ -53,14 +53,19 @@ def _list_outdated(folder: LogFolder, index: int, leaves: Sequence[bytes]) -> li
     return widths
 
 
+def locate_name_lists(bundle: int) -> list[str]:
+    """Return the paths of the name lists that may have the words of an entry bundle, each range's last one first."""
+    first = bundle * TILE_WIDTH
+    ranges = (Range(first - first % leaves, leaves) for leaves in (SMALL, LARGE))
+    return [name for span in ranges for name in reversed(list_name_paths(span))]
+
+
 def delete_name_lists(folder: LogFolder, bundle: int) -> None:
     """Delete the name lists that have the words of an entry bundle. The index's next update writes them again.
 
     Raises:
         StoreError: MIRROR-06.
     """
-    first = bundle * TILE_WIDTH
-    for leaves in (SMALL, LARGE):
-        for name in filter(folder.measure, reversed(list_name_paths(Range(first - first % leaves, leaves)))):
-            folder.delete(name)
-            folder.settle(name)
+    for name in filter(folder.measure, locate_name_lists(bundle)):
+        folder.delete(name)
+        folder.settle(name)

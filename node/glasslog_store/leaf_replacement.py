@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 
 from glasslog.crypto.tiles import TILE_WIDTH, join_entries, split_entries
@@ -20,18 +20,20 @@ from glasslog_store.lmdb_environment import (
     free_bytes,
     replace_data_file,
     store_errors,
+    used_bytes,
 )
 from glasslog_store.store import Store
 from glasslog_store.store_rewrite import rewrite_store
 from glasslog_store.verified_reader import VerifiedLedger
 
 STAGING = ".withholding"
+_UNFINISHED = (STAGING, ".archiving", ".rebuilding", ".restored")  # the copies of a store that a kill can leave in it
 
 
-def list_unerased(store: VerifiedLedger) -> dict[int, bytes]:
-    """Return the stubs of the withheld entries whose bytes a store still has, by log index."""
+def list_unerased(store: VerifiedLedger, indices: Iterable[int] | None = None) -> dict[int, bytes]:
+    """Return the stubs of the withheld entries whose bytes a store still has, by log index; by default, of all."""
     stubs: dict[int, bytes] = {}
-    for index in store.orders.read():
+    for index in store.orders.read() if indices is None else indices:
         with suppress(UnreadableLogError):  # its repair applies the order
             leaf = store.entry(index) or b""
             if (applied := store.orders.apply(index, [leaf])[0]) != leaf:
@@ -44,6 +46,7 @@ def check_replaceable(store: VerifiedLedger, indices: Collection[int]) -> None:
     data = store.environment.path
     with store_errors("reading", data):
         needed = (data / DATA_FILE).stat().st_size + FULL_BYTES
+    needed -= sum(used_bytes(data / name) or 0 for name in _UNFINISHED)  # they are deleted first
     free = free_bytes(data)
     if free is not None and free < needed:
         fact = f"rewriting {data} may need {needed >> 20:,} MiB, but {free >> 20:,} MiB are free"
@@ -63,20 +66,20 @@ def replace_leaves(store: Store, leaves: Mapping[int, bytes]) -> None:
         StoreError: STORE-nn, ARCHIVE-nn or MIRROR-nn.
     """
     data, staging = store.environment.path, store.environment.path / STAGING
+    for name in _UNFINISHED:
+        shutil.rmtree(data / name, ignore_errors=True)
     store.rewrite_journal()  # it has the node's own entries until its next snapshot
     store.stop_writing()
     opening_checks.require_intact(store.environment)  # the new file gets new checksums
-    _replace_archived(store, leaves)
     bodies = _replace_in_blocks(store, leaves)
-    if not bodies:
-        return
 
     def change_body(_txn: ReadTxn, key: bytes, body: memoryview) -> bytes | memoryview:
         return bodies.get(key, body)
 
-    shutil.rmtree(staging, ignore_errors=True)  # left by an interrupted run
     try:
+        # Even if only the archive changes, because other processes drop what they have cached only for a new file.
         rewrite_store(store.environment, staging, change_body)
+        _replace_archived(store, leaves)
         with store_errors("writing", data):
             shutil.copymode(data / DATA_FILE, staging / DATA_FILE)
             replace_data_file(data, staging / DATA_FILE)

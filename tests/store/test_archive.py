@@ -43,6 +43,7 @@ from glasslog_store import (
     open_replica,
     own_rows,
     schema,
+    store_rewrite,
 )
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.archive_writer import archive_store
@@ -184,7 +185,7 @@ def test_whatever_moment_ends_a_run_nothing_is_lost(
     with monkeypatch.context() as patch:
         for owner, name in (
             (LogFolder, "write"),
-            (archive_writer, "_append"),
+            (store_rewrite, "_append"),
             (archive_writer, "_rewrite"),
             (Path, "rename"),
         ):

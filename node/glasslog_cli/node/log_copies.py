@@ -27,6 +27,7 @@ from glasslog_reader.sources import open_source
 from glasslog_reader.sources.entry_reader import SourceReader
 from glasslog_reader.sources.static_tiles import TlogSource
 from glasslog_store.backup import StagedCopy, stage_copy, stage_records
+from glasslog_store.withholding_orders import WithholdingOrders
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +74,9 @@ def stage_audited(
             if is_public(copy)
             else stage_copy(Path(copy), config.data, config.name, ledger_only=ledger_only)
         ) as staged:
-            _require_intact(_audit(staged.folder, trust.policy), copy, trust.path)
+            report = _audit(staged.folder, trust.policy)
+            _accept_own_stubs(report, config.data)
+            _require_intact(report, copy, trust.path)
             yield staged
     except StoreError as error:
         if error.code != "STORE-10":
@@ -107,6 +110,19 @@ def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust)
 def _audit(folder: Path, policy: Policy) -> Report:
     with LogView(str(folder), policy, progress=show_audit_progress) as log:
         return log.audit()
+
+
+def _accept_own_stubs(report: Report, data: Path) -> None:
+    """Drop the findings about stubs that the node made itself, which need no confirmation (WH9).
+
+    A full backup refers to the archive, so it can have a stub from there and still lack the notices.
+    """
+    own = {(index, order.stub) for index, order in WithholdingOrders(data).read().items()}
+    indices = {entry.index for entry in report.withheld if (entry.index, entry.stub) in own}
+    findings = report.findings
+    kept = [finding for finding in findings.kept if finding.rule != "AUDIT-26" or finding.leaf not in indices]
+    findings.count -= len(findings.kept) - len(kept)
+    findings.kept = kept
 
 
 def _require_intact(report: Report, copy: str, policy: Path | None) -> None:

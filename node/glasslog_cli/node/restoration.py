@@ -35,6 +35,7 @@ from glasslog_store.backup import StagedCopy
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.leaf_replacement import list_unerased
 from glasslog_store.store import Store
+from glasslog_store.withholding_orders import Order, WithholdingOrders
 
 _LOSS = (
     "Whatever was logged after that is lost. A lost withdrawal allows its model again, and continuing forks the log "
@@ -164,6 +165,8 @@ def restore_store(
         discard_all(settings.data)  # the disk that lost the store may have damaged them too
         staged.put_in_place()
     _apply_orders(settings.data, network)
+    if compared.is_single:
+        _report_lost_notices(target, staged.size)
     left_out = max([staged.left_out, *(source.waiting for source in sources if source.name != newest)])
     return Restored(target, network, newest, staged, compared, left_out, tokens)
 
@@ -175,6 +178,18 @@ def _apply_orders(data: Path, network: NetworkGenesis) -> None:
     if stubs:
         rewrite_files(data, network.leaves, stubs)
         print_error(f"The copy has entries that this node withholds, and they were erased again: {sorted(stubs)}.")
+
+
+def _report_lost_notices(target: Target, size: int) -> None:
+    """Keep the orders whose notices a single operator's log has lost, and let any new notice supersede them (WH9)."""
+    file = WithholdingOrders(target.settings.data)
+    orders = file.read()
+    lost = {index: Order(order.stub, size - 1) for index, order in orders.items() if order.notice >= size}
+    if lost:
+        file.write({**orders, **lost})
+    for index in sorted(index for index in lost if index < size):
+        command = format_command("node", "withhold", str(index), "--reference", "TEXT", node=target.config)
+        print_error(f"warning: the copy lacks the notice about entry {index}, so audits fail until you run {command}")
 
 
 def _find_genesis(target: Target, copy: str) -> NetworkGenesis:

@@ -38,9 +38,12 @@ def withhold(
     def confirm(target: Target) -> None:
         for line in _describe(target, lift=lift):
             print_error(line)
-        if not yes and target.statement is not None:  # a script's output may be kept, and the text must not be
+        if yes:
+            return
+        is_terminal = sys.stdin.isatty()
+        if is_terminal and target.statement is not None:  # a script's output may be kept, and the text must not be
             print_error(target.statement)
-        if not yes and not (sys.stdin.isatty() and typer.confirm("Log this notice?", err=True)):
+        if not (is_terminal and typer.confirm("Log this notice?", err=True)):
             refuse("WITHHOLD-05", "nothing was logged or removed, because you did not confirm it")
 
     outcome = carry_out(config, index, reference, confirm, lift=lift)

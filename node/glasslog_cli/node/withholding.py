@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable
 from contextlib import closing
@@ -12,12 +13,13 @@ from typing import NamedTuple
 from glasslog.claims.index.typed_attestation import read_entry
 from glasslog.crypto.tiles import split_entries
 from glasslog.encoding.statement import encode_statement, to_json
+from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import STATEMENT_START
 from glasslog.ledger.stub import STUB_START, Stub, read_stub
 from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import NOTICE_MARK, Action, Notice, make_notice, read_notice
 from glasslog_cli.node.client import NodeClient, connect_admin, is_unsent
-from glasslog_host.errors import OperatingError, TemporaryError, as_operating, refuse
+from glasslog_host.errors import OperatingError, TemporaryError, refuse
 from glasslog_host.files.genesis_file import load_genesis
 from glasslog_host.http.client_errors import NO_ANSWER, ClientError
 from glasslog_node.config import load_config
@@ -27,9 +29,7 @@ from glasslog_store.store import Store
 
 _POLL_SECONDS = 0.2
 _PROBLEM_SECONDS = 8.0  # longer than the node waits before it first tries again
-_WORK_SECONDS = (
-    60.0  # in which a node that answers has either begun to rewrite its store, or found no peer with the entry
-)
+_WORK_SECONDS = 60.0  # by then a node that answers has begun to rewrite its store, or found no peer with the entry
 
 
 class Target(NamedTuple):
@@ -59,21 +59,40 @@ def carry_out(config: Path, index: int, reference: str, confirm: Callable[[Targe
     genesis = load_genesis(settings.genesis).leaves
     with connect_admin(config) as node, closing(FollowedStore(settings.data, genesis, follows=True)) as followed:
         with followed.read() as store:
+            _require_author(store, settings.name)
             target = _read_target(store, index)
-            last = _find_last_notice(store, settings.name, index)
-            if lift and last is None:
+            last, order = _find_last_notice(store, settings.name, index), store.orders.read().get(index)
+            if lift and last is None and order is None:
                 refuse("WITHHOLD-02", f"this node has never withheld entry {index}", "check the index")
             if (target.statement is None) == lift:
                 check_replaceable(store, [index])
-        if last is not None and last.says.action == action:
+        # An order outlasts its notice, if that was lost in a restore or is withheld itself.
+        if last is not None and last.says.action == action and (order is None or order.notice <= last.at):
             notice = last.at
         else:
-            with as_operating():
-                statement = encode_statement(make_notice(action, index, target.stub, reference))
+            statement = _encode_notice(action, index, target.stub, reference)
+            node.request_json("/v1/status")  # fail before the question if the node does not run
             confirm(target)
             notice = _log_notice(node, statement, after=0 if last is None else last.at)
         _await_rewrite(node, followed, index, lift=lift)
     return Outcome(notice, sorted(settings.data.glob("damaged-*")))
+
+
+def _require_author(store: Store, name: str) -> None:
+    member = store.epochs()[-1].members.member(name)
+    if member is None or member.author_key is None:
+        fact = f"{name} is not an author of this log, so it cannot log a notice"
+        refuse("WITHHOLD-02", fact, "ask the consortium to make it an author first")
+
+
+def _encode_notice(action: Action, index: int, stub: Stub, reference: str) -> bytes:
+    step = "give the order's case number with --reference"
+    if not reference.strip():
+        refuse("WITHHOLD-02", "the reference is empty", step)
+    try:
+        return encode_statement(make_notice(action, index, stub, reference))
+    except ProtocolError as error:
+        raise OperatingError(error.code, error.fact, step) from error
 
 
 def _read_target(store: Store, index: int) -> Target:
@@ -113,11 +132,22 @@ def _log_notice(node: NodeClient, statement: bytes, after: int) -> int:
         node.submit(statement, "application/cbor-seq", key)
     except ClientError as error:
         if error.code.startswith("GATE-"):
-            raise OperatingError(
-                error.code, error.fact, "give a reference without it, such as the case number"
-            ) from error
+            fact = re.sub(r" \[--waive \w+\]", "", error.fact)  # this command has no such option
+            raise OperatingError(error.code, fact, "give a reference without it, such as the case number") from error
         raise
-    return int(node.wait_published(key)["runs"][0]["index"])
+    try:
+        return int(node.wait_published(key)["runs"][0]["index"])
+    except ClientError as error:
+        _advise_repeating(error)
+        raise
+
+
+def _advise_repeating(error: ClientError) -> None:
+    """Say that the node has accepted the notice, because it carries that out whenever it runs again."""
+    error.reword(
+        lambda fact: f"the node has accepted the notice, but then: {fact}",
+        lambda step: f"{step}; then run this command again",
+    )
 
 
 def _await_rewrite(node: NodeClient, followed: FollowedStore, index: int, *, lift: bool) -> None:
@@ -131,10 +161,7 @@ def _await_rewrite(node: NodeClient, followed: FollowedStore, index: int, *, lif
             causes = node.request_json("/v1/status")["causes"]
         except ClientError as error:
             if error.code != NO_ANSWER or is_unsent(error):  # otherwise it still listens
-                error.reword(
-                    lambda fact: f"the notice is logged, but there is {fact}",
-                    lambda step: f"{step}; then run this command again",
-                )
+                _advise_repeating(error)
                 raise
             continue
         polls += 1

@@ -22,6 +22,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
@@ -35,9 +36,12 @@ from glasslog_host.files.page_settings import COPIES_MAX, Copy, normalize_addres
 from glasslog_node.api.public_routes import CHANGING, IMMUTABLE, OCTETS, compress, file_response, prefers_gzip
 from glasslog_node.config import NodeConfig
 from glasslog_node.repair.file_checks import run_check
+from glasslog_node.store_io import read_without_blocking
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
+from glasslog_store.bundle_files import locate_name_lists
 from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.leaf_replacement import list_unerased
 from glasslog_store.site.mirror_site_builder import PAGE, POLICY, SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_store.site.search_index import IndexState, classify_index_path
 from glasslog_store.verified_reader import VerifiedLedger
@@ -83,6 +87,8 @@ class Site:
         Raises:
             OperatingError: FILE-01 or MIRROR-06, it cannot be read; DISK-04, it is damaged.
         """
+        if list_unerased(self._log, self.list_withheld(path)):  # the node has yet to write it again (WH9)
+            return None
         try:
             data = (self.folder / path).read_bytes()
         except FileNotFoundError:
@@ -92,6 +98,12 @@ class Site:
         if CheckedFolder(self.folder).is_damaged(path, data):
             raise self._log.damage.add_derived(self.folder / path)
         return data
+
+    def list_withheld(self, path: str) -> list[int]:
+        """Return the withheld entries whose words a file of the search index had. Only name lists have any."""
+        if "/names-" not in path:
+            return []
+        return [index for index in self._log.orders.read() if path in locate_name_lists(index // TILE_WIDTH)]
 
     def _find_front(self, size: int, note: bytes) -> SiteFiles:
         epoch_history = tuple([EpochMembership(epoch.members, epoch.size) for epoch in self._log.epochs()])
@@ -281,7 +293,12 @@ def site_routes(site: Site) -> list[Route]:
     async def index(request: Request) -> Response:
         path = f"index/{request.path_params['path']}"
         kind = classify_index_path(path)
-        data = None if kind is None else site.read(path)
+        if kind is None:
+            data = None
+        elif site.list_withheld(path):  # this reads those entries, which may be archived
+            data = await read_without_blocking(partial(site.read, path), is_archived=True)
+        else:
+            data = site.read(path)
         if data is None:
             fact = "the search index here has no such file"
             raise RequestError(

@@ -28,7 +28,7 @@ class Step:
 
 def list_drills() -> list[Path]:
     """Return the runbooks that the campaign runs. The others each have an ordinary test."""
-    others = ("adopt-rules.md", "closing.md", "damaged-disk.md", "looping-pipeline.md")
+    others = ("adopt-rules.md", "closing.md", "damaged-disk.md", "looping-pipeline.md", "withhold-an-entry.md")
     return sorted(page for page in DRILLS.glob("*.md") if page.name not in others)
 
 
