@@ -91,7 +91,7 @@ export async function listClaimants(claims: Claims, kind: ArtifactKind, digest: 
 async function isFirstState(claims: Claims, claim: Attestation, root: Uint8Array): Promise<boolean> {
   if (claim.kind !== "model:v1" || !claim.predicate.derivation || claim.predicate.recorded.some(({ step }) => step))
     return false;
-  return (await claims.mentioning("training-run:v1", root, claim.author)).some(
+  return (await claims.onlyBy(claim.author).mentioning("training-run:v1", root, claim.author)).some(
     ({ author, predicate }) =>
       author === claim.author &&
       hasDigest(predicate.initialWeights, TENSORS, root) &&
@@ -214,7 +214,8 @@ async function resolveInView(
   );
   const count = new Set(works.map((work) => work.author)).size;
   // "The only author" can be said only if the search got past the reference.
-  const isSure = !claims.isCut || logged.some((work) => work.author !== by.author && work.index > by.index);
+  const isSure =
+    !claims.mayLack(`${kind}:v1`) || logged.some((work) => work.author !== by.author && work.index > by.index);
   if (count > 1) return found("ambiguous", works);
   if (!isSure) claims.cut(); // the source may be among the other authors' unread attestations
   return count && isSure ? found("digest", works) : found("none", [], cited?.entries ?? ownLogged);
@@ -249,7 +250,7 @@ async function findHubReference(
   horizon: number,
 ): Promise<HubReference | undefined> {
   const naming = await flatMapAsync(["model:v1", "training-run:v1"] as const, (type) =>
-    claims.apart().mentioning(type, root, author),
+    claims.apart().onlyBy(author).mentioning(type, root, author),
   );
   const pins = await flatMapAsync(inLogOrder(naming.filter((claim) => claim.author === author)), async (claim) => {
     const bases =

@@ -1,7 +1,15 @@
 /** Look up claims by ID, subject or reference, with caching and a limit per look-up (specs/protocol/claims.md, Q6). */
 
 import pLimit, { type LimitFunction } from "p-limit";
-import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
+import type {
+  CreditedEntry,
+  Finder,
+  Paging,
+  Query,
+  SearchResult,
+  WithheldEntry,
+  WithheldHit,
+} from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
 import { isMap } from "../verifier/cbor.ts";
@@ -81,11 +89,19 @@ interface Shared {
   /** For each files digest that was seen, in hexadecimal, one of the files by which its attestations can be found. */
   files: Map<string, Uint8Array>;
   isUncovered: boolean;
+  /** The stubs that may match a look-up. Unlike a limit, they count in every view, so that no caller overlooks one. */
+  withheld: Map<number, WithheldEntry>;
   searches: LimitFunction;
 }
 
 function startShared(): Shared {
-  return { computed: new Map(), files: new Map(), isUncovered: false, searches: pLimit(SEARCHES_AT_ONCE) };
+  return {
+    computed: new Map(),
+    files: new Map(),
+    isUncovered: false,
+    withheld: new Map(),
+    searches: pLimit(SEARCHES_AT_ONCE),
+  };
 }
 
 /** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
@@ -100,6 +116,8 @@ export class Claims {
   #countsRetracted = false;
   /** The publishers whose attestations count like members', each below a log index. */
   #weighed: ReadonlyMap<string, number> = new Map();
+  /** Whether an explained stub that may match a query is of no interest to this view's caller. */
+  #skips: (hit: WithheldHit) => boolean = () => false;
 
   constructor(finder: Finder, shared = startShared()) {
     this.#finder = finder;
@@ -136,12 +154,28 @@ export class Claims {
 
   /** Whether a limit left entries unread. If so, the page must not claim that the log has no more. */
   get isCut(): boolean {
-    return this.#isCut || this.#shared.isUncovered;
+    return this.#isCut || this.#hasGap;
   }
 
   /** Like `isCut`, but false if all that is unread is other authors' entries, which cannot flag an author's work. */
   get mayHideFlags(): boolean {
-    return this.#mayHideFlags || this.#shared.isUncovered;
+    return this.#mayHideFlags || this.#hasGap;
+  }
+
+  /** Like `isCut`, but a stub counts only if it may be of this kind. So no other stub removes a flag (WH5). */
+  mayLack(kind: Kind): boolean {
+    const mayBeOfKind = ({ type }: WithheldEntry) => type === null || (TYPE_PREFIX + kind).startsWith(type);
+    return this.#isCut || this.#shared.isUncovered || this.withheld.some(mayBeOfKind);
+  }
+
+  get #hasGap(): boolean {
+    return this.#shared.isUncovered || this.withheld.length > 0;
+  }
+
+  /** The withheld entries on which the results so far may depend, in log order (WH4). */
+  get withheld(): WithheldEntry[] {
+    const all = [...this.#shared.withheld.values(), ...this.#finder.withheld.obstacles];
+    return distinct(all, ({ index }) => index).sort((one, other) => one.index - other.index);
   }
 
   cut({ mayHideFlags = true } = {}): void {
@@ -155,6 +189,7 @@ export class Claims {
     const view = new Claims(this.#finder, this.#shared);
     view.#countsRetracted = this.#countsRetracted;
     view.#weighed = this.#weighed;
+    view.#skips = this.#skips;
     return view;
   }
 
@@ -163,6 +198,24 @@ export class Claims {
     const part = this.apart();
     part.#parent = this;
     return part;
+  }
+
+  /** Like `within`, for a caller that keeps only this author's attestations, and so misses no other's stub. */
+  onlyBy(author: string): Claims {
+    const view = this.within();
+    view.#skips = ({ entry }) =>
+      sponsorOf(author) ? !entry.stub.envelope : !!entry.stub.envelope || entry.author.name !== author;
+    return view;
+  }
+
+  /** Like `within`, for a list of relatives. A withheld one truncates that list, and can flag nothing else. */
+  ofRelatives(): Claims {
+    const view = this.within();
+    view.#skips = ({ isRelative }) => {
+      if (isRelative) this.cut({ mayHideFlags: false });
+      return isRelative;
+    };
+    return view;
   }
 
   /** Like `within`, but `effective` keeps the attestations that were withdrawn as errors or disowned. */
@@ -224,9 +277,13 @@ export class Claims {
   }
 
   /** Return the raw hits. The caller must check `hasMore`. */
-  find(query: Query, paging: Paging): Promise<SearchResult> {
+  async find(query: Query, paging: Paging): Promise<SearchResult> {
     const key = JSON.stringify([query.by === "digest" ? { ...query, digest: toHex(query.digest) } : query, paging]);
-    return this.#searched.get(key, () => this.#shared.searches(() => this.#finder.find(query, paging)));
+    const found = await this.#searched.get(key, () => this.#shared.searches(() => this.#finder.find(query, paging)));
+    const { withheld = [] } = found;
+    this.#finder.withheld.remember(withheld);
+    for (const hit of withheld) if (!this.#skips(hit)) this.#shared.withheld.set(hit.entry.index, hit.entry);
+    return found;
   }
 
   /** Return the readable attestations of one kind that match a query. */
@@ -240,7 +297,7 @@ export class Claims {
   async readOwn<K extends Kind>(kind: K, author: string, query: Query, paging?: Paging): Promise<Claim<K>[]> {
     if (sponsorOf(author)) return this.read(kind, { ...query, from: author }, paging);
     // A search by member costs further index shards, so it is made only if there are many hits.
-    const everybody = this.apart();
+    const everybody = this.apart().onlyBy(author);
     const found = await everybody.read(kind, query, paging);
     if (everybody.#isCut) return this.read(kind, { ...query, member: author }, paging);
     return found.filter((claim) => claim.author === author);

@@ -204,6 +204,9 @@ export interface Pin { name: string; source: string; commit?: string; revision?:
     overrides?: Resource; description?: string; evidence: Resource[]; }
 export interface SimilarModel { name: string; contentRoot: Commitment; matching: number | bigint;
     compared: number | bigint; }
+export interface Withholding { action: "withhold" | "confirm" | "lift"; reference?: string; index: number | bigint;
+    stub: Commitment; statement: Commitment; length: number | bigint; type?: string; digests: Commitment[];
+    publisher?: Commitment; innerType?: string; evidence: Resource[]; }
 
 /** By what follows `urn:glasslog:predicate:` in their type. */
 export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v1": Dataset; "rights:v1": Rights;
@@ -218,7 +221,7 @@ export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v
     "sealed:v1": Sealed; "weight-watermark-plan:v1": WeightWatermarkPlan;
     "weight-watermark:v1": WeightWatermarkCommitment; "weight-watermark-delivery:v1": WeightWatermarkDelivery;
     "weight-watermark-receipt:v1": WeightWatermarkReceipt; "weight-watermark-finding:v1": WeightWatermarkFinding;
-    "pin:v1": Pin; }
+    "pin:v1": Pin; "withholding:v1": Withholding; }
 
 /** Records whose members have to go together. */
 export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; KeySet: KeySet; }
@@ -244,7 +247,7 @@ export const RECORD_OF: Record<keyof Predicates, string> = { "author:v1": "Autho
     "publisher-keys:v1": "KeySet", "relayed:v1": "Envelope", "sealed:v1": "Sealed",
     "weight-watermark-plan:v1": "WeightWatermarkPlan", "weight-watermark:v1": "WeightWatermarkCommitment",
     "weight-watermark-delivery:v1": "WeightWatermarkDelivery", "weight-watermark-receipt:v1": "WeightWatermarkReceipt",
-    "weight-watermark-finding:v1": "WeightWatermarkFinding", "pin:v1": "Pin", };
+    "weight-watermark-finding:v1": "WeightWatermarkFinding", "pin:v1": "Pin", "withholding:v1": "Withholding", };
 
 export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [2000, /^(?:[A-Za-z][A-Za-z0-9+.-]*:[!-~]+)$/],
@@ -452,4 +455,7 @@ export const FORMS: Record<string, Record<string, string>> = {
     cardBaseModelRelation: "?=finetune|adapter|merge|quantized", similar: "?*SimilarModel", overrides: "?Resource",
     description: "?$8", evidence: "?*Resource", },
   SimilarModel: { name: "!$1", contentRoot: "!Commitment", matching: "!#0", compared: "!#0", },
+  Withholding: { action: "!=withhold|confirm|lift", reference: "?$1", index: "!#0", stub: "!Commitment",
+    statement: "!Commitment", length: "!#0", type: "?$0", digests: "?*Commitment", publisher: "?Commitment",
+    innerType: "?$0", evidence: "?*Resource", },
 };

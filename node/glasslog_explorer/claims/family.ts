@@ -312,7 +312,7 @@ async function findUnweighedChildren(claims: Claims, parent: Artifact, commit?: 
   const { relatives, hasMore } = await collectChildren(claims.apart(), parent, commit, async (type, digest) => {
     const view = claims.apart();
     const query = { by: "digest", digest, as: ["mention"], from: "publishers", except: authorOf(parent) } as const;
-    const found = await view.read(type, query, { most: PUBLISHERS_MAX });
+    const found = await view.ofRelatives().read(type, query, { most: PUBLISHERS_MAX });
     return { found, hasMore: view.isCut };
   });
   return { relatives: relatives.map((relative): Relative => ({ ...relative, isUnweighed: true })), hasMore };
@@ -367,12 +367,12 @@ async function findMentions(
   most?: number,
 ) {
   const view = claims.apart();
-  const first = await view.mentioning(type, digest, author);
+  const first = await view.ofRelatives().mentioning(type, digest, author);
   if (!view.isCut || most === undefined) return { found: first, hasMore: view.isCut };
   const longer = claims.within();
   const pages = await Promise.all(
     distinct([undefined, onlyPublisher(author) ?? undefined], String).map((from) =>
-      longer.read(type, { by: "digest", digest, as: ["mention"], from }, { most }),
+      longer.ofRelatives().read(type, { by: "digest", digest, as: ["mention"], from }, { most }),
     ),
   );
   // A look-up that another limit ended early would end there again.

@@ -77,11 +77,12 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
 /** Include the first model and dataset attestations, however many other entries have the digest. */
 async function findEntries(claims: Claims, digest: Uint8Array, from?: string): Promise<SearchResult> {
   const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"], from };
-  const any = await claims.find(query, { most: HITS_MAX });
+  const view = claims.apart().ofRelatives();
+  const any = await view.find(query, { most: HITS_MAX });
   if (!any.hasMore) return any;
   const narrowed = await flatMapAsync(["model:v1", "dataset:v1"], async (kind) => {
     const typed = { ...query, type: TYPE_PREFIX + kind };
-    const all = await claims.find(typed, { most: HITS_MAX });
+    const all = await view.find(typed, { most: HITS_MAX });
     // Many entries may have cited the digest as a source before it was attested.
     const attesting = all.hasMore ? await claims.find({ ...typed, as: ["subject"] }, { most: HITS_MAX }) : all;
     if (attesting.hasMore) claims.cut();

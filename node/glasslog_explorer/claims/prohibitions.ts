@@ -97,7 +97,7 @@ async function checkUse(page: Claims, user: Work, use: Use, horizon: number): Pr
     listTerms(claims, user, use, user.author, horizon),
     owner === undefined ? [] : listTerms(claims, user, use, owner, user.index),
   ]);
-  if (claims.isCut) return []; // an agreement may be among the unread terms
+  if (claims.mayLack("rights:v1")) return []; // an agreement may be among the unread terms
   const agreements = [...own, ...owners].filter(
     ({ predicate }) => predicate.kind === "agreement" && predicate.assignee,
   );

@@ -18,6 +18,7 @@ import {
 import { type GRADED, gradeLogged } from "./grading.ts";
 import { readRole } from "./lineage.ts";
 import type { Kind } from "./predicate-parser.ts";
+import { describeNoticeOfWithholding } from "./withheld-text.ts";
 
 /** The most list items inside a sentence. The entry's page shows all of them. */
 const LISTED = 12;
@@ -155,6 +156,7 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
   "weight-watermark-delivery:v1": ({ author }) => say("site.claims.said.copy-delivery", { author }),
   "weight-watermark-receipt:v1": ({ author }) => say("site.claims.said.copy-receipt", { author }),
   "weight-watermark-finding:v1": describeGraded,
+  "withholding:v1": ({ author, predicate }) => describeNoticeOfWithholding(author, predicate),
   "pin:v1": ({ predicate }) =>
     joinSentences(
       say("site.pin.said", { source: formatSource(predicate) }),

@@ -1,5 +1,6 @@
 /** Compare a local model with the log's weight fingerprints. The result is at most a lead (fingerprint.md, F12). */
 
+import { isAllSearched } from "../search/index.ts";
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
@@ -52,8 +53,8 @@ export async function compareFingerprints(
 ): Promise<Comparison> {
   if (!matrices.length) return compareNothing(false, notes);
   const { all, pinned, incomparable, hasMore } = await loadAll(finder, limits.loaded, progress);
-  const { indexed, read, sealed } = await finder.coverage();
-  const isWhole = !hasMore && indexed >= read;
+  const { sealed } = await finder.coverage();
+  const isWhole = !hasMore && (await isAllSearched(finder));
 
   const logged = [...all, ...pinned].flatMap((fingerprint) => fingerprint.matrices);
   const matching = new MatrixMatcher(matrices, logged);

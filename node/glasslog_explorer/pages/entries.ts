@@ -11,6 +11,7 @@ import { href, hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 import { statusTags } from "./status.ts";
+import { withheldRow } from "./withheld.ts";
 
 /** Each entry of a long log can cost one download, which matters on a phone. */
 const PAGE = 20;
@@ -87,8 +88,19 @@ export async function listEntries(screen: Screen, finder: Finder, listing: Listi
   const rows = element("ul", { class: "entries" });
   const next = element("p");
   const outcome = element("div", { "aria-live": "polite" });
-  const add = async ({ entries, hasMore }: SearchResult) => {
-    const added = await Promise.all(entries.map(async (entry) => element("li", {}, await row(entry, finder))));
+  const add = async ({ entries, hasMore, withheld = [] }: SearchResult) => {
+    const compare = (one: { index: number }, other: { index: number }) =>
+      (one.index - other.index) * (newestFirst ? -1 : 1);
+    // A stub after this page's last entry is met again by the next page.
+    const last = hasMore && entries.at(-1);
+    const stubs = withheld.map(({ entry }) => entry).filter((stub) => !last || compare(stub, last) < 0);
+    const added = await Promise.all(
+      [...entries, ...stubs]
+        .sort(compare)
+        .map(async (entry) =>
+          element("li", {}, await ("stub" in entry ? withheldRow(entry, finder.log) : row(entry, finder))),
+        ),
+    );
     const loadMore = () => {
       fill(next);
       screen.attempt(outcome, async () => {
@@ -103,5 +115,5 @@ export async function listEntries(screen: Screen, finder: Finder, listing: Listi
   };
   const first = await finder.find(query, { most, newestFirst });
   await add(first);
-  return first.entries.length || first.hasMore ? element("div", {}, rows, next, outcome) : null;
+  return rows.childElementCount || first.hasMore ? element("div", {}, rows, next, outcome) : null;
 }

@@ -11,7 +11,7 @@ import {
 import type { CreditedEntry } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import type { Value } from "../verifier/types.ts";
+import type { EntryDate, Value } from "../verifier/types.ts";
 import { showClaims } from "./claims.ts";
 import {
   artifactLink,
@@ -32,6 +32,7 @@ import { describeSeat, showPublisher, warnOfStanding } from "./publishers.ts";
 import type { Page } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 import { statusNotices, statusTags, unreadNotice } from "./status.ts";
+import { showWithheld } from "./withheld.ts";
 
 /** Return JSON as it was submitted (L4): digests as hexadecimal text, and every digit of large integers. */
 function writeJson(value: Value, indent = ""): string {
@@ -54,24 +55,25 @@ export const showEntry: Page = async (screen, argument) => {
   const { log, finder } = opened;
   const explain = (reason: Child) => screen.show(opened, { lead: element("p", { class: "panel missing" }, reason) });
   if (index === null || index >= log.size) return explain(say("site.entry.beyond", { last: String(log.size - 1) }));
+  const withheld = await finder.withheld.at(index);
+  if (withheld) return screen.show(opened, showWithheld(withheld, showDate(await log.date(index))));
   const entry = await finder.entry(index);
   if (!entry) return explain(say("site.entry.own"));
   const { kind, title, sentence, isUnreadable } = describeEntry(entry);
   const { author, statement, relayed } = entry;
-  const [{ time, isBounded, isOperators }, subjects, competing] = await Promise.all([
+  const [date, subjects, competing] = await Promise.all([
     log.date(index),
     listSubjects(opened, entry),
     describeCompeting(finder, entry),
   ]);
   const own = subjects.find(({ artifact }) => artifact.index === index)?.status;
   const rows = subjects.map(({ artifact, status }) => joined([artifactLink(artifact), statusTags(status)]));
-  const unbounded = isOperators ? "site.entry.date-operator" : "site.entry.date-claimed";
   const name = relayed?.credit.name;
   await screen.show(opened, {
     kicker: kind,
     byline: [
       aside(joined([labLink(author.name), name !== author.name && name, describeSeat(entry)], " · ")),
-      aside(say(isBounded ? "site.entry.date" : unbounded, { time: { time, clock: true } })),
+      showDate(date),
     ],
     lead: [
       warnOfStanding(entry),
@@ -95,6 +97,11 @@ export const showEntry: Page = async (screen, argument) => {
     ],
   });
 };
+
+function showDate({ time, isBounded, isOperators }: EntryDate): HTMLElement {
+  const unbounded = isOperators ? "site.entry.date-operator" : "site.entry.date-claimed";
+  return aside(say(isBounded ? "site.entry.date" : unbounded, { time: { time, clock: true } }));
+}
 
 /** Return the models and datasets that an entry names. Only one that resolves to an author's claim has a status (Q5). */
 async function listSubjects({ log, finder }: Visit, entry: CreditedEntry) {

@@ -19,6 +19,7 @@ import { NETWORK } from "./network.ts";
 import { showPin } from "./pin.ts";
 import { href, readPlace } from "./routes.ts";
 import { DEMO, focusHeading, MAIN, MARK, type Page, Screen } from "./screen.ts";
+import { forgetWithheld } from "./session.ts";
 import { showText } from "./text.ts";
 
 const PAGES = new Map<string, Page>(
@@ -91,6 +92,7 @@ function showPage(): void {
     showPage();
     focusHeading();
   });
+  forgetWithheld();
   showHeader();
   showFooter();
   document.body.dataset.page = PAGES.has(page) ? page : "home";

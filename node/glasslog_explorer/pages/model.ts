@@ -13,6 +13,7 @@ import {
   writeUnknown,
 } from "../claims/index.ts";
 import { findPins } from "../claims/logged-pins.ts";
+import { isAllSearched } from "../search/index.ts";
 import { readHubRepository } from "../search/matching.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
@@ -146,8 +147,10 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
     identify(opened.finder, [digest]),
     opened.finder.coverage(),
   ]);
-  if (things.length || others.length) return screen.isLive ? showSearch(screen, toHex(digest)) : undefined;
-  const isSearched = coverage.read === coverage.indexed && !hasMore;
+  const withheld = opened.finder.withheld.met;
+  if (things.length || (others.length && !withheld.length))
+    return screen.isLive ? showSearch(screen, toHex(digest)) : undefined;
+  const isSearched = !hasMore && (await isAllSearched(opened.finder));
   const said = [
     isSearched && paragraph(say("site.unknown.digest"), say("site.model.unknown.about")),
     !isSearched && paragraph(say("site.unknown.unsure"), say("site.unknown.no-accusation")),
@@ -159,7 +162,7 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
     kicker: say("site.claims.kind.model"),
     title: say(isSearched ? "site.model.unknown" : "site.model.title"),
     lead: [
-      showAnswer(writeUnknown(digest, { isSearched })),
+      showAnswer(writeUnknown(digest, { isSearched, withheld })),
       element("div", {}, said),
       panel(say("site.further"), [paragraph(say("site.model.unknown.next")), paragraph(check)]),
     ],

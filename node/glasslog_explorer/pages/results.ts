@@ -363,7 +363,10 @@ class ListingView {
     const hasMore = feeds.some((feed) => feed.hasMore);
     const unsure = all.filter(({ status }) => !status || status.isCut);
     const isOpen = (name: string) =>
-      hasMore || this.#hasGap || unsure.some((row) => (name === "flagged" ? !FILTERS.flagged(row) : !isListed(row)));
+      hasMore ||
+      this.#hasGap ||
+      this.#opened.finder.withheld.met.length > 0 ||
+      unsure.some((row) => (name === "flagged" ? !FILTERS.flagged(row) : !isListed(row)));
     for (const { name, control } of this.#buttons) {
       const count = counted.filter(FILTERS[name]).length;
       const number = isOpen(name) ? count > 0 && say("site.list.at-least", { count }) : [count];

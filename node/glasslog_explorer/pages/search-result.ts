@@ -3,6 +3,7 @@
 import { Claims } from "../claims/claim-lookup.ts";
 import { addressOf, describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
 import { findPins, type PinMatch } from "../claims/logged-pins.ts";
+import { isAllSearched } from "../search/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
@@ -39,8 +40,10 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
   if (unclaimed) return unclaimed;
   if (!first) {
     const mentions = list(await Promise.all(others.map((entry) => entryRow(entry, finder))), "entries");
-    const isSearched = coverage.read === coverage.indexed && !hasMore;
-    const what = others.length ? "mentioned" : !isSearched ? "unsure" : sought.measured?.root ? "weights" : "digest";
+    const isSearched = !hasMore && (await isAllSearched(finder));
+    // The notices about a withheld model mention its digest, so "no model has it" would be false.
+    const isOnlyMentioned = others.length > 0 && !finder.withheld.met.length;
+    const what = isOnlyMentioned ? "mentioned" : !isSearched ? "unsure" : sought.measured?.root ? "weights" : "digest";
     return [
       element("h2", {}, say(`site.unknown.${what}`)),
       others.length ? mentions : paragraph(say("site.unknown.no-accusation")),

@@ -54,6 +54,11 @@ export function readAgain(choice: { source?: Source; mayBeOlder?: boolean } = {}
   opened = undefined;
 }
 
+/** Begin another page, which names only the withheld entries that its own searches meet. */
+export function forgetWithheld(): void {
+  opened?.then(({ finder }) => finder.withheld.forget()).catch(() => {}); // the page reports a failed visit
+}
+
 export function nameSource(): string {
   return source?.name ?? HERE;
 }

@@ -10,6 +10,7 @@ import { button, command, downloadFile, dropZone, fold, icon, list, notice, para
 import { type Child, element, joined } from "./dom.ts";
 import { href } from "./routes.ts";
 import { type CopyComparison, listOtherCopies, NoSource, nameSource, readAgain, type Visit } from "./session.ts";
+import { nameWithheld } from "./withheld.ts";
 
 export type State = "checked" | "unable" | "contradicts";
 
@@ -61,13 +62,14 @@ export function markChecked({ log, history }: Visit, coverage: Coverage, copies:
 }
 
 /** Warn that the page may lack entries. Unlike the mark's details, this is always visible. */
-export function describeCautions({ log, history }: Visit, coverage: Coverage): Child {
+export function describeCautions({ log, finder, history }: Visit, coverage: Coverage): Child {
   const tooOld = checkAge(log);
   const cautions = [
     ...(tooOld ? [tooOld] : []),
     ...(history === "older" ? [say("site.checked.history.older")] : []),
     ...(log.witnessed?.unread ? [say("site.coverage.unwitnessed", { count: log.witnessed.unread })] : []),
     ...describeGaps(coverage),
+    ...nameWithheld(finder.withheld.met),
   ];
   const lines = cautions.map((caution) => paragraph(caution));
   return lines.length > 0 && notice("flagged", say("site.coverage.partial"), lines);

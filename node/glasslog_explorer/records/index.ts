@@ -3,6 +3,7 @@
  * D23).
  */
 
+import { describeWithheld } from "../claims/withheld-text.ts";
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
@@ -93,13 +94,19 @@ async function findAttestations(finder: Finder, root: Uint8Array) {
   const query = { by: "digest", digest: root, as: ["subject"], type: DATASET } as const;
   const ofMembers = await finder.find(query, { most: STATEMENTS_MAX });
   // A publisher stands for a dataset only if no member attested it (PB11).
-  const { entries, hasMore } = ofMembers.entries.length
+  const {
+    entries,
+    hasMore,
+    withheld = [],
+  } = ofMembers.entries.length
     ? ofMembers
     : await finder.find({ ...query, from: "publishers" }, { most: STATEMENTS_MAX });
   const datasets = entries
     .flatMap((entry) => readDataset(entry) ?? [])
     .filter((dataset) => isSameDigest(dataset.askable.root, root));
-  return { datasets, unread: hasMore ? [say("site.text.more", { count: entries.length })] : [] };
+  const hidden = (ofMembers.withheld?.[0] ?? withheld[0])?.entry;
+  const unread = hasMore ? [say("site.text.more", { count: entries.length })] : [];
+  return { datasets, unread: hidden ? [describeWithheld(hidden), ...unread] : unread };
 }
 
 /**

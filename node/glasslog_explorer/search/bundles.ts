@@ -6,6 +6,7 @@ import { hashStatement, type Kind, kindOf, readLeafOf } from "../verifier/leaves
 import type { Log } from "../verifier/log.ts";
 import { ENVELOPE_TYPE } from "../verifier/publishers.ts";
 import { attempt, Refusal } from "../verifier/refusal.ts";
+import { readStub } from "../verifier/stub.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
 import { isDigest, matchesQuestion, type QueryTerm, type Question, type Terms, termsOf } from "./keys.ts";
 import { NAMING, type Named, readNamed } from "./matching.ts";
@@ -23,6 +24,8 @@ export class Bundle {
   readonly bytes: number;
   readonly sealed: number;
   readonly signed: number;
+  /** The log indices of its stubs, which are never hits. */
+  readonly stubs: number[];
   readonly #first: number;
   readonly #leaves: readonly Uint8Array[];
   /** The bundle's bytes as a string, one character per byte. */
@@ -41,6 +44,7 @@ export class Bundle {
     this.bytes = this.#text.length;
     this.sealed = count("sealed");
     this.signed = count("signed");
+    this.stubs = leaves.flatMap((leaf, at) => (readStub(leaf) ? this.#first + at : []));
   }
 
   /** The search terms of each leaf. */

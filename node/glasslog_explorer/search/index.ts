@@ -30,6 +30,7 @@ import type {
   Query,
   SearchResult,
 } from "./types.ts";
+import { WithheldEntries } from "./withheld.ts";
 
 export { digestBytes } from "./keys.ts";
 
@@ -77,6 +78,7 @@ interface Lists {
 
 class IndexFinder implements Finder {
   readonly log: Log;
+  readonly withheld: WithheldEntries;
   readonly #folder: IndexFolder;
   readonly #bundles: Bundles;
   readonly #lists: Lists;
@@ -91,6 +93,7 @@ class IndexFinder implements Finder {
     this.#folder = folder;
     this.#bundles = bundles;
     this.#lists = lists;
+    this.withheld = new WithheldEntries(log, (question, paging) => this.#run(question, paging));
     this.#publishers = new Publishers(log, this);
     this.#counted = [...stated.filter(({ start }) => start < (further[0]?.start ?? log.size)), ...further];
     this.#scope = {
@@ -122,7 +125,7 @@ class IndexFinder implements Finder {
   searchNames(query: NameQuery, options: NameOptions): NameSearch {
     const entry = async (index: number) => (await Promise.all([this.entry(index), this.#lists.judge()]))[0];
     return new NameSearcher(
-      { folder: this.#folder, bundles: this.#bundles, scope: this.#scope, entry },
+      { folder: this.#folder, bundles: this.#bundles, scope: this.#scope, withheld: this.withheld, entry },
       query,
       options,
     );
@@ -140,7 +143,13 @@ class IndexFinder implements Finder {
   /** Return the matching entries as members logged them. */
   async select(question: Question | null, paging: Paging): Promise<SearchResult> {
     if (!question) return { entries: [], hasMore: false };
-    const { indexes, hasMore } = await new QueryRunner(this.#folder, this.#bundles, question, paging).run(this.#scope);
+    const { stubs, ...found } = await this.#run(question, paging);
+    return stubs.length ? { ...found, withheld: await this.withheld.meet(stubs, question) } : found;
+  }
+
+  async #run(question: Question, paging: Paging): Promise<SearchResult & { stubs: number[] }> {
+    const runner = new QueryRunner(this.#folder, this.#bundles, question, paging);
+    const { indexes, hasMore } = await runner.run(this.#scope);
     const [only, other] = indexes;
     const isIdentity = question.wanted.some(({ roles }) => roles.includes("subject"));
     if (isIdentity && only !== undefined && other === undefined) this.#readAhead(only).catch(() => {});
@@ -148,7 +157,7 @@ class IndexFinder implements Finder {
       Promise.all(indexes.map((index) => this.log.entry(index))),
       this.#lists.judge(),
     ]);
-    return { entries: entries.filter((entry) => entry !== null), hasMore };
+    return { entries: entries.filter((entry) => entry !== null), hasMore, stubs: runner.stubs };
   }
 
   /** While a hit's block is verified, load the shards that tell who cites or withdrew it: that is asked next. */
@@ -172,6 +181,7 @@ class IndexFinder implements Finder {
     }
     for (const bundle of await this.#bundles.from(this.#scope.read)) {
       for (const { terms } of bundle.hits(question)) add(terms.sealer ? "sealer" : "author", 1);
+      await this.withheld.meet(bundle.stubs, question);
     }
     await this.#lists.judge();
     return counts;
@@ -194,6 +204,12 @@ class IndexFinder implements Finder {
       signed: total("signed"),
     };
   }
+}
+
+/** Return whether "not found" is reliable for the searches of the current page. Ask only after they have ended. */
+export async function isAllSearched(finder: Finder): Promise<boolean> {
+  const { indexed, read } = await finder.coverage();
+  return indexed >= read && !finder.withheld.met.length;
 }
 
 function endOf(ranges: readonly Range[]): number {

@@ -37,6 +37,8 @@ export interface QueryTerm {
 export interface Question {
   wanted: readonly QueryTerm[];
   type?: string | undefined;
+  /** The type that is sought inside envelopes. `where` checks it, so only stubs need it. */
+  innerType?: string | undefined;
   /** Predicate types that do not match. */
   without?: readonly string[] | undefined;
   /** A further condition, which the index cannot answer. */

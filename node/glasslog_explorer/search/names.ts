@@ -8,6 +8,7 @@ import type { QueryTerm } from "./keys.ts";
 import { compareWords, GRADE, gradeNames, listVariants, NAMING, type NameQuery, type Variant } from "./matching.ts";
 import type { SearchScope } from "./query.ts";
 import type { CreditedEntry, NameHit, NameOptions, NameSearch } from "./types.ts";
+import type { WithheldEntries } from "./withheld.ts";
 
 const PAGE = 20;
 const WORDS_MAX = 4;
@@ -21,6 +22,7 @@ interface Reader {
   folder: IndexFolder;
   bundles: Bundles;
   scope: SearchScope;
+  withheld: WithheldEntries;
   /** Verify and credit a hit. */
   entry(index: number): Promise<CreditedEntry | null>;
 }
@@ -70,6 +72,7 @@ export class NameSearcher implements NameSearch {
   /** Grade the leaves of these bundles, and return their size. */
   async #read(numbers: readonly number[]): Promise<number> {
     const bundles = await Promise.all(numbers.map((number) => this.#reader.bundles.get(number)));
+    await this.#meetStubs(bundles.flatMap(({ stubs }) => stubs));
     for (const { index, named } of bundles.flatMap((bundle) => bundle.named)) {
       const grade =
         named.isOfPublisher === (this.#options.from !== "members") ? gradeNames(this.#query, named) : Infinity;
@@ -80,6 +83,14 @@ export class NameSearcher implements NameSearch {
       .filter(({ grade }) => this.#isWanted(grade))
       .sort((hit, other) => hit.grade - other.grade || other.index - hit.index);
     return bundles.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** A stub has only the hashes of its words, so an explained one can match whole words alone. */
+  async #meetStubs(stubs: readonly number[]): Promise<void> {
+    for (const { words } of stubs.length ? listVariants(this.#query) : []) {
+      const wanted = words.map((value): QueryTerm => ({ roles: ["word"], value }));
+      await Promise.all(this.#types.map((type) => this.#reader.withheld.meet(stubs, { wanted, type })));
+    }
   }
 
   /** Grade the unindexed leaves, and rank the indexed bundles. */

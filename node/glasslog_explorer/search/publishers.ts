@@ -67,7 +67,7 @@ export class Publishers {
       (from === "publishers" ? !isOfPublisher(statement) : isOfPublisher(statement));
     const own = id && from !== "publishers" ? [{ roles: ["mention"] as const, value: toHex(id) }] : [];
     const wanted = query.by === "author" ? [] : questionOf({ ...query, type: ENVELOPE_TYPE })?.wanted;
-    return wanted ? { wanted: [...own, ...wanted], type: ENVELOPE_TYPE, where } : null;
+    return wanted ? { wanted: [...own, ...wanted], type: ENVELOPE_TYPE, innerType: query.type, where } : null;
   }
 
   /** Return a publisher by one of its names or its ID; null unless a sponsor admitted a name that it accepted. */

@@ -31,6 +31,8 @@ interface Candidate {
 }
 
 export class QueryRunner {
+  /** The log indices of the stubs in the bundles that `run` has read. */
+  readonly stubs: number[] = [];
   readonly #folder: IndexFolder;
   readonly #bundles: Bundles;
   readonly #question: Question;
@@ -64,6 +66,7 @@ export class QueryRunner {
         const bundle = await reading;
         const hits = bundle.hits(this.#question).map(({ index }) => index);
         indexes.push(...this.#inOrder(hits).filter((index) => this.#isAhead(index, index + 1)));
+        this.stubs.push(...bundle.stubs.filter((index) => this.#isAhead(index, index + 1)));
         if (candidate.hits && !hits.length) misses += 1;
         bytes += bundle.bytes;
       }

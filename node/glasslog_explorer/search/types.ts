@@ -1,9 +1,10 @@
 /** Types for search queries and their results. */
 
+import type { Withholding } from "../claims/declarations.ts";
 import type { Log } from "../verifier/log.ts";
 import type { LoggedAdmission, NameRecord } from "../verifier/publishers.ts";
 import type { Refusal } from "../verifier/refusal.ts";
-import type { Credit, Entry, Statement } from "../verifier/types.ts";
+import type { Credit, Entry, Statement, WithheldLeaf } from "../verifier/types.ts";
 import type { NameQuery } from "./matching.ts";
 
 /** `type` restricts a query to one predicate type. */
@@ -64,6 +65,42 @@ export interface SearchResult {
   entries: CreditedEntry[];
   /** There are further hits; or the page is short, since a limit ended the search before its end. */
   hasMore: boolean;
+  /** The stubs that may hide further hits. */
+  withheld?: WithheldHit[];
+}
+
+export interface WithholdingNotice {
+  index: number;
+  author: string;
+  says: Withholding;
+  describesStub: boolean;
+}
+
+/** A stub with its notices. Unless f + 1 validators confirm it, and it so `isExplained`, it may hide anything (WH3). */
+export interface WithheldEntry extends WithheldLeaf {
+  notices: WithholdingNotice[];
+  isExplained: boolean;
+  /** The confirmed type, which for an envelope is the inner one. Null if it is unconfirmed or a third party's. */
+  type: string | null;
+}
+
+export interface WithheldHit {
+  entry: WithheldEntry;
+  /** It is known to describe another work, such as a fine-tune, and only to mention what was sought. */
+  isRelative: boolean;
+}
+
+/** The stubs that a finder's searches have met. */
+export interface MetStubs {
+  /** Those that may be part of every answer, once any search has met them. */
+  readonly obstacles: WithheldEntry[];
+  /** The obstacles, and the other stubs that may match a search since `forget`, in log order. */
+  readonly met: WithheldEntry[];
+  /** Record the stubs of a search result that was cached. */
+  remember(hits: readonly WithheldHit[]): void;
+  forget(): void;
+  /** Return the stub at a log index with its notices; null for any other leaf. */
+  at(index: number): Promise<WithheldEntry | null>;
 }
 
 /** The part of the log for which "not found" is reliable. */
@@ -106,6 +143,7 @@ export interface NameSearch {
 export interface Finder {
   /** The log that it searches. */
   readonly log: Log;
+  readonly withheld: MetStubs;
   searchNames(query: NameQuery, options: NameOptions): NameSearch;
   find(query: Query, paging: Paging): Promise<SearchResult>;
   /** Like `Log.entry`, and credits an envelope. */

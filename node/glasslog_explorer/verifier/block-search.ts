@@ -3,7 +3,8 @@
 import { BLOCK_ENTRIES_MAX, type Header, readHeader } from "./header.ts";
 import { type Kind, kindOf, type LeafOf, readLeaf, readLeafOf } from "./leaves.ts";
 import { asRefusal, attempt, exact, Refusal } from "./refusal.ts";
-import { bundleOf, type Tree, WIDTH } from "./tree.ts";
+import { readStub } from "./stub.ts";
+import { bundleOf, range, type Tree, WIDTH } from "./tree.ts";
 import type { Signposts } from "./types.ts";
 
 /** The most leaves in one height: its entries, a header for each, and its height-end leaf (L8). */
@@ -64,13 +65,19 @@ function follow(signposts: Signposts, kind: "header" | "ending", step: 1 | -1): 
 /** Return the header of the block that contains the entry at `index`, confirmed by the header's entry count. */
 export async function findHeader(tree: Tree, index: number, signposts: Signposts): Promise<LocatedLeaf & Header> {
   const next = signposts === NEIGHBOURS ? bisect(tree, index) : follow(signposts, "header", 1);
+  let last = Math.min(tree.size - 1, index + BLOCK_ENTRIES_MAX);
   for (const way of [next, undefined]) {
     const found = await seek(tree, ["header"], [index, index + BLOCK_ENTRIES_MAX], way);
     const header = found && readHeader(found.leaf);
     if (found && header && header.count <= found.index && found.index - header.count <= index) {
       return { ...header, ...found };
     }
+    last = found?.index ?? last;
   }
+  // A stub may hide the header, or any other leaf. That is the copy's fault, and shows nothing about the log (WH4).
+  const passed = await Promise.all(range(index, last + 1).map((at) => tree.leaf(at)));
+  if (passed.some(readStub))
+    throw new Refusal("unreadable", `the copy withholds a leaf that is no entry, from ${index} on`);
   throw new Refusal("altered", `no block header of the log covers the entry at ${index}`);
 }
 

@@ -16,6 +16,9 @@ const REASONS = ["error", "superseded", "rights", "consent-revoked", "safety", "
 /** A validator that declares and withdraws the rule this often no longer counts as following it. */
 const CHANGES_MAX = 256;
 
+/** The types of the entries that `readVote` reads. */
+export const VOTE_TYPES = [RULES, WITHDRAWAL];
+
 /** An author's declaration, with this attestation ID, that it follows the clock rule; or its withdrawal. */
 export interface Vote {
   author: string;

@@ -3,9 +3,10 @@
 import type { LocatedLeaf } from "./block-search.ts";
 import { fromUtf8 } from "./bytes.ts";
 import { Cache } from "./cache.ts";
-import { activeDeclarations, readVote, type Vote } from "./clock-rule.ts";
+import { activeDeclarations, readVote, VOTE_TYPES, type Vote } from "./clock-rule.ts";
 import { asRefusal } from "./refusal.ts";
 import { NOTE_BYTES_MAX } from "./signed-note.ts";
+import { readStub } from "./stub.ts";
 import { bundleOf, range, type Tree, WIDTH } from "./tree.ts";
 import { type Head, type Validators, verifyNote } from "./validators.ts";
 
@@ -59,6 +60,10 @@ export class DateProofReader {
     const votes = await Promise.all(
       bundles.sort((bundle, other) => bundle - other).map((bundle) => this.#read(bundle)),
     );
+    // A withheld vote may have ended a declaration (WH7). A stub's type deserves as much trust as the list does.
+    const isWithheldVote = async (index: number) =>
+      VOTE_TYPES.includes(readStub(await this.#tree.leaf(index))?.type ?? "");
+    if ((await Promise.all(list.votes.filter((index) => index < begins).map(isWithheldVote))).includes(true)) return [];
     const names = signers.map(({ member }) => member.name);
     const earlier = votes.flat().filter(({ index }) => index < begins);
     const following = activeDeclarations(earlier, names);

@@ -19,6 +19,7 @@ import {
 } from "./members.ts";
 import { about, asRefusal, exact, Refusal } from "./refusal.ts";
 import { readCheckpoint, readNote } from "./signed-note.ts";
+import { readStub } from "./stub.ts";
 import type { Tree } from "./tree.ts";
 import type { EpochLabel, Independence } from "./types.ts";
 import type { Validators } from "./validators.ts";
@@ -65,6 +66,8 @@ export class Epochs {
     if (kindOf(last) === "membership" && size === 1 + (await this.get(1)).leaves.length) return 1;
     const { epoch, blocks } = readLeafOf("ending", last);
     const before = blocks ? last : await this.#tree.leaf(size - 2);
+    // A stub here could hide that the last height began another epoch.
+    if (readStub(before)) throw new Refusal("unreadable", `the copy withholds leaf ${size - 2}, which is no entry`);
     return exact(kindOf(before) === "membership" ? readLeafOf("membership", before).epoch : epoch);
   }
 

@@ -13,7 +13,8 @@ import { inclusionPath, root } from "./merkle.ts";
 import type { Policy } from "./policy.ts";
 import { about, asRefusal, attempt, Refusal } from "./refusal.ts";
 import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./signed-note.ts";
-import { Tree } from "./tree.ts";
+import { readStub } from "./stub.ts";
+import { Tree, WIDTH } from "./tree.ts";
 import {
   CHECKPOINT,
   checkGenesis,
@@ -36,6 +37,7 @@ import type {
   Signposts,
   Source,
   Trust,
+  WithheldLeaf,
 } from "./types.ts";
 import { type Head, type Validators, verifyNote } from "./validators.ts";
 import {
@@ -254,18 +256,32 @@ export class Log {
     return (await this.#served.epochs.waived()).filter(({ independence }) => independence.kind !== "consortium");
   }
 
-  /** Return the leaves of an entry bundle: those from index `256 * bundle` on. No author's signature is checked. */
-  leaves(bundle: number): Promise<Uint8Array[]> {
-    return this.#served.tree.leaves(bundle);
+  /**
+   * Return the leaves of an entry bundle: those from index `256 * bundle` on. No author's signature is checked.
+   * A withheld entry is returned as its stub, and a stub in the place of any other leaf is refused (WH4).
+   */
+  async leaves(bundle: number): Promise<Uint8Array[]> {
+    const leaves = await this.#served.tree.leaves(bundle);
+    await Promise.all(leaves.flatMap((leaf, at) => (readStub(leaf) ? this.withheld(bundle * WIDTH + at) : [])));
+    return leaves;
   }
 
-  leaf(index: number): Promise<Uint8Array> {
-    return this.#served.tree.leaf(index);
+  async leaf(index: number): Promise<Uint8Array> {
+    const leaf = await this.#served.tree.leaf(index);
+    return readStub(leaf) ? this.withheld(index).then(() => leaf) : leaf;
+  }
+
+  /** Return the stub at an index, after verifying that its author signed that leaf hash; null for any other leaf. */
+  async withheld(index: number): Promise<WithheldLeaf | null> {
+    const leaf = await this.#served.tree.leaf(index);
+    const stub = readStub(leaf);
+    return stub && { index, author: (await this.#block(index)).author.member, leaf, stub };
   }
 
   /** Return an entry after verifying its author's signature (L6); null for any other kind of leaf. */
   async entry(index: number): Promise<Entry | null> {
     const leaf = await this.leaf(index);
+    if (readStub(leaf)) throw new Refusal("withheld", `this copy withholds entry ${index}`);
     if (!isEntry(kindOf(leaf))) return null;
     const { header, author, epoch } = await this.#block(index);
     const read = readEntry(leaf, header, index - (header.index - header.count));
@@ -282,6 +298,11 @@ export class Log {
   /** Return the validators of the epoch in which an entry was logged. */
   async validatorsAt(entry: Entry): Promise<Member[]> {
     return (await this.#block(entry.index)).epoch.validators.signers.map(({ member }) => member);
+  }
+
+  /** Return the quorum of that epoch. */
+  async quorumAt(entry: Entry): Promise<number> {
+    return (await this.#block(entry.index)).epoch.validators.quorum;
   }
 
   /** Return the time at which a leaf's height ended (O4), and whether that has a lower bound (O5). */

@@ -20,6 +20,8 @@ const STATES = {
   older: "unable",
   /** More would have to be read than a stated limit allows, or a bundle has a later format. */
   limit: "unable",
+  /** The copy has only a stub of this entry. */
+  withheld: "unable",
   /** A publisher's entry is signed, but the admission or key set does not allow it. */
   unauthorised: "unable",
   /** Bytes do not lead to the root or digest that was signed. */

@@ -24,6 +24,9 @@ const LIMITS: WebLimits = { silence: 15_000, patience: 300_000, pause: 500, inFl
 /** A transient failure. */
 class TransientError extends Refusal {}
 
+/** The server gives something else for a file than "not found", although it may just lack the file. */
+export class NotServedError extends Refusal {}
+
 /** A file exceeds its size limit. */
 export class TooLongError extends Refusal {}
 
@@ -64,7 +67,8 @@ async function request(base: string, path: string, limit: number | Condense, cac
       await answer.body?.cancel();
       return null;
     }
-    if (status === 451) throw new Refusal("unreachable", "the file is unavailable for legal reasons (HTTP 451)", path);
+    if (status === 451)
+      throw new NotServedError("unreachable", "the file is unavailable for legal reasons (HTTP 451)", path);
     if (status !== 200) {
       const isTransient = status === 408 || status === 429 || status >= 500;
       throw new (isTransient ? TransientError : Refusal)("unreachable", `the server answers ${status}`, path);
@@ -74,7 +78,7 @@ async function request(base: string, path: string, limit: number | Condense, cac
     const data = await receive(answer, limit, heard);
     if (isWebPage(answer, data) && !path.endsWith(".html")) {
       if (OPTIONAL.test(path)) return null;
-      throw new Refusal(
+      throw new NotServedError(
         "unreadable",
         "the server returned a web page instead of the file, perhaps a sign-in page",
         path,

@@ -6,6 +6,8 @@ import { LEAF_BYTES_MAX } from "./leaves.ts";
 import { HASH_BYTES, leafHash, leftSize, nodeHash, pathSpans, root, type Span, splitHashes } from "./merkle.ts";
 import { asRefusal, exact, Refusal } from "./refusal.ts";
 import type { Checkpoint } from "./signed-note.ts";
+import { NotServedError } from "./sources.ts";
+import { readStub } from "./stub.ts";
 import type { Source } from "./types.ts";
 
 export const WIDTH = 256;
@@ -22,7 +24,7 @@ interface Tile {
 }
 
 /** Return the path of a tile or an entry bundle (C2SP tlog-tiles). */
-export function tilePath(level: Level, index: number, width = WIDTH): string {
+export function tilePath(level: Level | "withheld", index: number, width = WIDTH): string {
   const digits = String(index).padStart(Math.ceil(String(index).length / 3) * 3, "0");
   return `tile/${level}/${digits.replace(/\d{3}(?=\d)/g, "x$&/")}${width < WIDTH ? `.p/${width}` : ""}`;
 }
@@ -47,7 +49,7 @@ export function range(start: number, end: number): number[] {
   return Array.from({ length: Math.max(0, end - start) }, (_, at) => start + at);
 }
 
-/** The caller is responsible for verifying the root's signatures. */
+/** The caller is responsible for verifying the root's signatures, and that a stub among the leaves replaces an entry. */
 export class Tree {
   readonly source: Source;
   readonly size: number;
@@ -154,22 +156,31 @@ export class Tree {
     throw new Refusal("altered", fact, suspects.length === 1 ? suspects[0] : undefined);
   }
 
+  /** An entry bundle with stubs has another path (WH8), which is tried only if the copy serves no standard one. */
   async #read(level: Level, index: number, width = WIDTH, bypassCache = false): Promise<Tile> {
-    for (const served of new Set([width, WIDTH])) {
-      const path = tilePath(level, index, served);
-      const limit = served * (level === "entries" ? 2 + LEAF_BYTES_MAX : HASH_BYTES);
-      const data = await this.source.read(path, limit, bypassCache);
-      if (data === null) continue;
-      const items = level === "entries" ? splitEntries(data) : data.length === limit ? splitHashes(data) : null;
-      if (items?.length !== served) {
-        if (!bypassCache) return this.#read(level, index, width, true);
-        throw new Refusal("unreadable", "the file is truncated, too long, or of another kind", path);
+    let refusal: Refusal | undefined;
+    for (const folder of level === "entries" ? [level, "withheld" as const] : [level]) {
+      for (const served of new Set([width, WIDTH])) {
+        const path = tilePath(folder, index, served);
+        const limit = served * (level === "entries" ? 2 + LEAF_BYTES_MAX : HASH_BYTES);
+        const data = await this.source.read(path, limit, bypassCache).catch((error) => {
+          if (!(error instanceof NotServedError)) throw error;
+          refusal ??= error;
+          return null;
+        });
+        if (data === null) continue;
+        const items = level === "entries" ? splitEntries(data) : data.length === limit ? splitHashes(data) : null;
+        if (items?.length !== served) {
+          if (!bypassCache) return this.#read(level, index, width, true);
+          throw new Refusal("unreadable", "the file is truncated, too long, or of another kind", path);
+        }
+        const expected = items.slice(0, width);
+        if (level !== "entries") return { hashes: expected, leaves: [], bytes: data.length };
+        const hashes = expected.map((leaf) => (folder === "withheld" && readStub(leaf)?.leafHash) || leafHash(leaf));
+        return { hashes, leaves: expected, bytes: data.length };
       }
-      const expected = items.slice(0, width);
-      if (level === "entries") return { hashes: expected.map(leafHash), leaves: expected, bytes: data.length };
-      return { hashes: expected, leaves: [], bytes: data.length };
     }
-    throw new Refusal("missing", "the copy does not have this file", tilePath(level, index, width));
+    throw refusal ?? new Refusal("missing", "the copy does not have this file", tilePath(level, index, width));
   }
 }
 

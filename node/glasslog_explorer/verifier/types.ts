@@ -55,6 +55,26 @@ export interface Entry {
   hasWaiver: boolean;
 }
 
+/** What remains of a withheld entry (WH1). A `type` is null if it is a third party's, and `terms` if there are too many. */
+export interface Stub {
+  leafHash: Uint8Array;
+  length: number;
+  id: Uint8Array;
+  type: string | null;
+  digests: [algorithm: string, digest: Uint8Array][];
+  terms: Uint8Array | null;
+  /** For a publisher's envelope: its publisher's ID, and the type of the attestation in it. */
+  envelope: { publisher: Uint8Array; type: string | null } | null;
+}
+
+/** A stub in the place of an entry that `author` signed. Nothing in `stub` but its leaf hash is proven (WH1). */
+export interface WithheldLeaf {
+  index: number;
+  author: Member;
+  leaf: Uint8Array;
+  stub: Stub;
+}
+
 /** The reason to credit an envelope to its publisher: the log indices of the admission and key set that allow it. */
 export interface Credit {
   /** The name in this envelope, `label@sponsor`. */

@@ -174,6 +174,7 @@ async function answer({ folder, policy, genesis, age = 0, questions }: NonNullab
     const [cost, read] = [{ lookups: 0, entries: 0 }, new Set<number>()];
     const counting: Finder = {
       log,
+      withheld: finder.withheld,
       count: (query) => finder.count(query),
       entry: (index) => finder.entry(index),
       publisher: (name) => finder.publisher(name),

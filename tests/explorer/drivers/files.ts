@@ -72,6 +72,7 @@ function makeFinder(question: Question): Finder {
     entry: async () => null,
     publisher: async () => null,
     log: undefined as never,
+    withheld: { met: [] } as never,
     searchNames: () => ({ next: async () => [], hasMore: false, listed: 0 }),
     count: async ({ type }) => ({ statements: type === FINGERPRINT ? entries.length : 0, sealed: 0 }),
     coverage: async () => ({ ...whole, ...question.coverage }),

@@ -1,5 +1,6 @@
 /** Decide a model's state, and assemble the rows of its answer (AN1, AN2), as in `model_answer.py`. */
 
+import type { WithheldEntry } from "../../search/types.ts";
 import { type Sentence, say } from "../../sentences.ts";
 import type { Claims } from "../claim-lookup.ts";
 import { type LoggedWork, toWork } from "../declared-bases.ts";
@@ -8,6 +9,7 @@ import type { Lineage } from "../lineage.ts";
 import type { WeighedResults } from "../result-weighing.ts";
 import type { TrainingSummary } from "../training-summary.ts";
 import type { Card, CompetingClaims, Warning } from "../types.ts";
+import { describeWithheld } from "../withheld-text.ts";
 import { listOtherClaims } from "./other-claims.ts";
 import { describeRemainingRelease, type Flag, flagContest, listReasons } from "./reason-rows.ts";
 import { listTestedWorks, ResultRows } from "./result-rows.ts";
@@ -15,6 +17,9 @@ import { type AnswerItem, type ModelAnswer, makeItem, makeRow, type RowKey, type
 import { type Cards, DeclaredSources, describeDataSummary, describeEvaluation, listUnstated } from "./source-rows.ts";
 import { TrainingRow } from "./training-row.ts";
 import { formatTitle, WorkNames } from "./work-names.ts";
+
+/** The most withheld entries that an answer names. */
+const WITHHELD_MAX = 2;
 
 /** What a page found about a model, which is `results.work`. */
 export interface AnswerFacts {
@@ -51,10 +56,16 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
   const reasons = await listReasons(claims, flags, results, ofSameWeights);
   if (isAllRead) reasons.push(...(await describeRemainingRelease(claims, model, flags)));
   let unstated: AnswerItem[] = [];
-  if (facts.isPartlyRead) reasons.push(makeItem([say("answer.why.unread")]));
+  if (isAllRead && model.author !== undefined)
+    unstated = await listUnstated(claims, facts.lineage, sources, cards, facts.training, training);
+  // Any of the look-ups above may have met a stub (WH5).
+  const withheld = listWithheld(claims.withheld);
+  if (withheld.length) {
+    unstated = [];
+    reasons.push(...withheld);
+  } else if (facts.isPartlyRead) reasons.push(makeItem([say("answer.why.unread")]));
   else if (model.author === undefined) reasons.push(makeItem([say("answer.why.unclaimed")]));
-  else if (isAllRead) unstated = await listUnstated(claims, facts.lineage, sources, cards, facts.training, training);
-  const state = decideState(flags, facts);
+  const state = decideState(flags, { ...facts, isPartlyRead: facts.isPartlyRead || withheld.length > 0 });
   if (state === "unknown" && facts.tooOld) reasons.push(makeItem([facts.tooOld]));
 
   const rows: [RowKey, AnswerItem[]][] = [
@@ -76,10 +87,18 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
 }
 
 /** Return the answer if nothing was found about some weights. `isSearched`: the whole log was searched. */
-export function writeUnknown(root: Uint8Array, { isSearched }: { isSearched: boolean }): ModelAnswer {
+export function writeUnknown(
+  root: Uint8Array,
+  { isSearched, withheld = [] }: { isSearched: boolean; withheld?: readonly WithheldEntry[] },
+): ModelAnswer {
   const reason = makeItem([say(isSearched ? "answer.why.nothing" : "answer.unknown.partial")]);
   const heading = say("answer.heading", { state: say("answer.state.unknown"), name: toWork(root, undefined).name });
-  return { state: "unknown", heading, rows: [makeRow("why", [reason])], caveat: say("answer.caveat") };
+  const reasons = withheld.length ? listWithheld(withheld) : [reason];
+  return { state: "unknown", heading, rows: [makeRow("why", reasons)], caveat: say("answer.caveat") };
+}
+
+function listWithheld(entries: readonly WithheldEntry[]): AnswerItem[] {
+  return entries.slice(0, WITHHELD_MAX).map((entry) => makeItem([describeWithheld(entry)], [entry.index]));
 }
 
 function decideState(flags: readonly Flag[], { results, isPartlyRead, tooOld }: AnswerFacts): State {
