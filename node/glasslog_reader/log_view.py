@@ -321,6 +321,10 @@ class LogView(ExitStack):
                 others.append(Side(locate_witnessed(source), read_witnessed(source)))
             if validators is not None and others:
                 audit_against(report, source, others, validators)
+            if report.withheld and others:
+                from glasslog.claims.index.notice_check import check_notices
+
+                check_notices(report, others)
         self.seconds = time.monotonic() - start
         return report
 

@@ -1,10 +1,10 @@
 """A peer that relays a block with a stub gets neither the block nor its author blamed (withholding.md, WH8)."""
 
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.consensus.effects import HeldBlock, PeerMisbehaved
 from glasslog.consensus.messages import BlockBody
 from glasslog.crypto.tiles import join_entries
 from glasslog.ledger.entry import number_entry
-from glasslog.withholding.description import make_stub
 from support.audit_ledger import make_statement
 from support.replica_harness import GENESIS_HASH, Bench, body, records
 from system.simulation.suite import seal_block

@@ -5,11 +5,11 @@ from contextlib import closing
 
 import pytest
 
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.consensus.messages import BlockBody
 from glasslog.crypto.tiles import entries_path, join_entries, parse_tile_path, split_entries
 from glasslog.ledger.entry import read_entry
 from glasslog.search_index.shards import SMALL, Range
-from glasslog.withholding.description import make_stub
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.operations.explorer_site import Site
 from glasslog_node.withholding.erasure import rewrite_files

@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from explorer.indexed_logs import bundles_of
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.ledger.stub import read_stub
 from glasslog.trust.policy import write_addresses
-from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import make_notice
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_store.bundle_files import replace_bundle

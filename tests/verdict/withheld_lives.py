@@ -17,12 +17,12 @@ from unittest.mock import patch
 
 import glasslog
 from explorer.indexed_logs import bundles_of
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.claims.index.typed_attestation import read_entry
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.publishers.statements import unwrap
-from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import make_notice
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.static_log_files import LogFolder
@@ -124,13 +124,15 @@ class WithheldLife:
         is_envelope = statement["predicateType"] == ENVELOPE_TYPE
         inner = unwrap(statement) if is_envelope else statement
         can_log = self.writer.world.membership.member(self.target.member) is not None
-        if stub.structure is None or not can_log or (is_envelope and stub.envelope is None):
+        if is_envelope:
+            envelope = self.target.envelope
+            publisher = self.writer.publishers[envelope.publisher]
+            can_log &= stub.envelope is not None and envelope.name not in publisher.suspended
+        if stub.structure is None or not can_log:
             self.mode = TRUE
             return
         restated = inner | {"predicate": inner["predicate"] | {"description": "Other words."}}
         if is_envelope:
-            envelope = self.target.envelope
-            publisher = self.writer.publishers[envelope.publisher]
             seq = publisher.keys.seq[publisher.key]
             restated = publisher.keys.envelope(restated, key=publisher.key, name=envelope.name, seq=seq)
         self._say(self.target.member, restated)
@@ -224,6 +226,8 @@ class WithheldLife:
         try:
             sbom = glasslog.lineage(work.body.contents.root.hex(), log=site, policy=self.policy, **options).to_dict()
         except OperatingError, ProtocolError:
+            return {"": ("unknown", "no SBOM")}
+        if "components" not in sbom:
             return {"": ("unknown", "no SBOM")}
         components = {"": sbom["metadata"]["component"]} | {each["bom-ref"]: each for each in sbom["components"]}
         return {

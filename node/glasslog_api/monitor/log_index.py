@@ -19,8 +19,9 @@ from glasslog.claims.index.claim_store import Batch, Relayed
 from glasslog.crypto.tiles import split_entries
 from glasslog.ledger.entry import Genesis
 from glasslog.ledger.membership import Membership, read_genesis
-from glasslog.ledger.stub import WithheldEnvelope, find_stubs
+from glasslog.ledger.stub import find_stubs
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet
+from glasslog.publishers.withheld_envelope import WithheldEnvelope
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
 

@@ -10,13 +10,13 @@ from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
 
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.claims.index.typed_attestation import read_entry
 from glasslog.crypto.tiles import split_entries
 from glasslog.encoding.statement import encode_statement, to_json
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import STATEMENT_START
 from glasslog.ledger.stub import STUB_START, Stub, read_stub
-from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import NOTICE_MARK, Action, Notice, make_notice, read_notice
 from glasslog_cli.node.client import NodeClient, connect_admin, is_unsent
 from glasslog_host.errors import OperatingError, TemporaryError, refuse

@@ -24,7 +24,6 @@ from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
 from glasslog.ledger.entry import Member
-from glasslog.ledger.stub import WithheldEnvelope
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.predicates.protective_entries import is_protective
@@ -35,6 +34,7 @@ from glasslog.publishers.statements import (
     VerifiedKeySet,
     verify_publisher_entry,
 )
+from glasslog.publishers.withheld_envelope import WithheldEnvelope
 from glasslog.rule_versions import BUDGETS_FROM, Rules
 from glasslog_host.errors import RequestError
 from glasslog_node.config import NodeConfig

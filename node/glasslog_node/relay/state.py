@@ -20,7 +20,7 @@ from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.ledger.entry import STATEMENT_START, StatementEntry, decode_leaf
-from glasslog.ledger.stub import WithheldEnvelope, read_stub
+from glasslog.ledger.stub import read_stub
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.publishers.registry import Registry
@@ -32,6 +32,7 @@ from glasslog.publishers.statements import (
     VerifiedKeySet,
     verify_publisher_entry,
 )
+from glasslog.publishers.withheld_envelope import WithheldEnvelope
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store.leaf_reader import Span
 from glasslog_store.publisher_table import PublisherTable, Rows

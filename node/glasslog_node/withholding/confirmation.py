@@ -8,10 +8,10 @@ from hashlib import sha256
 import structlog
 import trio
 
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import STATEMENT_START
 from glasslog.ledger.stub import STUB_START
-from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import Notice, make_notice
 from glasslog_host.errors import RequestError
 from glasslog_node.network.token_bucket import TokenBucket

@@ -11,10 +11,10 @@ from contextlib import suppress
 import structlog
 import trio
 
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.errors import DecodeError
 from glasslog.ledger.entry import STATEMENT_START
 from glasslog.ledger.stub import Stub, read_stub
-from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import Notice
 from glasslog_host.errors import StoreError
 from glasslog_node.runtime import Runtime

@@ -25,6 +25,7 @@ from glasslog.audit.log_source import runs_from
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.claims import Claims
+from glasslog.claims.index.notice_check import check_notices
 from glasslog.claims.index.restatements import apply_withheld
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.merkle import HASH_BYTES
@@ -116,6 +117,7 @@ def examine(
         claims = apply_trust(claims, order.trust, report)
         if others:
             audit_against(report, log, others, followed.policy)
+            check_notices(report, others)
         if order.model is not None:
             order = replace(order, publisher=select_publisher(claims, report, order.model, order.publisher))
         return build_report(claims, report, order, followed.policy)

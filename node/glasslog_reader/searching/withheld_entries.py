@@ -21,7 +21,7 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_reader.searching.log_entry import Entry
 from glasslog_reader.searching.query import Query
 from glasslog_reader.searching.verified_bundle_reader import ProvedLog
-lazy from glasslog.withholding.description import is_restatement  # most copies have no stub
+lazy from glasslog.claims.index.stub_description import is_restatement  # most copies have no stub
 lazy from glasslog.withholding.notices import NOTICE_TYPE, NOTICES_MAX, Notice, is_explained, read_notice
 
 _SUBJECT = frozenset([Role.SUBJECT])

@@ -26,7 +26,6 @@ from glasslog.audit.parallel_ranges import (
 from glasslog.audit.published_checkpoint import CheckpointCheck
 from glasslog.audit.reconfigurations import ProposalChain, check_epochs
 from glasslog.audit.report import NEVER_CHECKED, NO_ARCHIVE, FindingKind, ProvenEquivocation, Report
-from glasslog.audit.stubs import check_notices
 from glasslog.audit.tile_check import Tree
 from glasslog.consensus.equivocation_evidence import add_caveat, decode_evidence
 from glasslog.crypto.tiles import join_entries
@@ -216,7 +215,6 @@ def audit_against(report: Report, source: Source, others: Sequence[Side], policy
         for fact in comparison.votes.contradictions:
             report.findings.add("AUDIT-23", where, fact)
         _note_comparison(report, where, comparison)
-    check_notices(report, logs[1:])
 
 
 def _note_comparison(report: Report, where: str, comparison: Comparison) -> None:

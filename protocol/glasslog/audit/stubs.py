@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import replace
 
 from glasslog.audit.log_source import Source, runs_from
 from glasslog.audit.report import FindingKind, Findings, Report
-from glasslog.crypto.merkle import hash_leaf
 from glasslog.crypto.tiles import split_complete_entries
 from glasslog.ledger.block import Header
 from glasslog.ledger.clock_rule import ClockRuleTracker
-from glasslog.ledger.entry import STATEMENT_START
 from glasslog.ledger.stub import Stub
 from glasslog.predicates.network_members import ValidatorRules
 from glasslog.predicates.withdrawal import Withdrawal
@@ -91,24 +89,3 @@ def read_leaf(source: Source, index: int) -> bytes:
     run = next(runs_from(source, index), None) if index < source.size else None
     leaves = [] if run is None or run.first_index != index else split_complete_entries(run.bundle)
     return leaves[0] if leaves else b""
-
-
-def check_notices(report: Report, others: Sequence[Source]) -> None:
-    """Compare each notice of an audited copy with its entry, if another copy has the bytes."""
-    from glasslog.withholding.description import make_stub  # it imports the claims, which import the audit
-
-    for entry in report.withheld:
-        leaves = ((other.label, read_leaf(other, entry.index)) for other in others)
-        label, leaf = next((each for each in leaves if hash_leaf(each[1]) == entry.stub.leaf_hash), ("", b""))
-        if not leaf:
-            report.unchecked.append(f"the notices about entry {entry.index}: no other copy has its bytes")
-            continue
-        stub = make_stub(leaf, report.genesis_hash or b"") if leaf.startswith(STATEMENT_START) else None
-        if stub == entry.stub:
-            report.notices.append(f"leaf {entry.index}: its stub matches the entry in {label}")
-        else:
-            report.findings.at_leaf("AUDIT-27", entry.index, f"its stub does not describe the entry in {label}")
-        for notice in entry.notices:
-            if stub is None or not notice.describes(entry.index, stub):
-                fact = f"this notice by {notice.author} does not describe entry {entry.index}, as {label} shows"
-                report.findings.at_leaf("AUDIT-27", notice.at, fact)

@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from struct import Struct
-from typing import NamedTuple
 from zlib import crc32
 
 from glasslog.crypto import merkle
@@ -19,6 +18,7 @@ from glasslog.encoding import codec
 from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX
+from glasslog.publishers.withheld_envelope import WithheldEnvelope
 
 STUB_START = b"\xff"  # no CBOR item begins with this byte
 DIGESTS_MAX = 16
@@ -26,20 +26,6 @@ TERM_BYTES = 7  # a search key and its role
 TERMS_MAX = 8_192
 _HEAD = Struct(">c32sH")
 _CHECKSUM_BYTES = 4
-
-
-class WithheldEnvelope(NamedTuple):
-    """What the acceptance rule needs of a withheld envelope with a valid signature (PB6).
-
-    ``id`` and ``type`` are those of the attestation inside. The name is hashed, because it may be the reason.
-    """
-
-    publisher: bytes
-    key: bytes
-    seq: int
-    name_hash: bytes
-    id: bytes
-    type: str | None
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,6 @@ from typing import NamedTuple, Protocol
 import cbor2
 
 from glasslog.errors import AdmissionError
-from glasslog.ledger.stub import WithheldEnvelope
 from glasslog.publishers.statements import (
     ParsedAdmission,
     PublisherEntry,
@@ -22,6 +21,7 @@ from glasslog.publishers.statements import (
     encode_key,
     sponsor_of,
 )
+from glasslog.publishers.withheld_envelope import WithheldEnvelope
 
 _NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _SPONSORS = b"n", b"k", b"f", b"s", b"a"
 _WITHHELD = b"w"

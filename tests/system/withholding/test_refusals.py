@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
+from glasslog.claims.index.stub_description import make_stub
 from glasslog.encoding import codec
 from glasslog.encoding.statement import to_json
-from glasslog.withholding.description import make_stub
 from glasslog.withholding.notices import make_notice
 from glasslog_host.keys.key_files import read_token
 from glasslog_store import Store

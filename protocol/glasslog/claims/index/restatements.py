@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.attestation_reader import ClaimsReader
+from glasslog.claims.index.stub_description import is_restatement
 from glasslog.claims.index.typed_attestation import read_entry
 from glasslog.claims.index.withheld_claims import make_stand_in
-from glasslog.withholding.description import is_restatement
 from glasslog.withholding.withheld_entry import WithheldEntry
 
 

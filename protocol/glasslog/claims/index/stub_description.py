@@ -18,13 +18,14 @@ from glasslog.encoding.codec import Value
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import LeafKind, entry_prefix
-from glasslog.ledger.stub import DIGESTS_MAX, TERMS_MAX, Stub, WithheldEnvelope
+from glasslog.ledger.stub import DIGESTS_MAX, TERMS_MAX, Stub
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, read_subjects
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.withdrawal import read_unreadable
 from glasslog.publishers.statements import OUTER_TYPES, VerifiedEnvelope, unwrap, verify_publisher_entry
+from glasslog.publishers.withheld_envelope import WithheldEnvelope
 from glasslog.search_index.search_keys import Role, list_searchable, list_words, make_key
 from glasslog.withholding.withheld_entry import STORE_KEY_ROLE
 
