@@ -18,7 +18,7 @@ SPECS = ROOT / "specs"
 STATED = re.compile(r"^\*\*([A-Z]+\d+)\.\*\*", re.MULTILINE)
 _FIRST_LINE = re.compile(r"^\*\*([A-Z]+\d+)\.\*\* +(.+)", re.MULTILINE)  # the first line is the rule's first sentence
 _LINK = re.compile(r"\[([^]]+)\]\([^)]+\)")
-CITED = re.compile(r"\b((?!F(?:16|32|64)\b)(?:[A-HJ-Z]|AN|DS|MN|PB|PN|RC|RG|VD|VF|WW)[1-9]\d?)\b")  # F32 is a dtype
+CITED = re.compile(r"\b((?!F(?:16|32|64)\b)(?:[A-HJ-Z]|AN|DS|MN|PB|PN|RC|RG|VD|VF|WH|WW)[1-9]\d?)\b")  # F32 is a dtype
 _COMMENT_OR_STRING = re.compile(r"""#[^\n]*|("{3}|'{3}|"|')(?:[^"'\\]++|\\.|["'])*?\1""", re.DOTALL)
 
 

@@ -271,6 +271,10 @@ class Scenario:
             line = f"network change apply spring.change de.approval fr.approval jp.approval --node {config_of(country)}"
             assert json.loads(self.type(f"{line} --json"))["applied"]
 
+    def before_node_withhold(self) -> None:
+        listed = run_cli("log", "list", "--log", "net/lab-1.example/data", "--type", "dataset", "--json").json
+        self.values["$INDEX"] = str(listed["entries"][0]["index"])
+
     def before_node_restore(self) -> None:
         self.network.close()
         shutil.rmtree("net/lab-1.example/data")

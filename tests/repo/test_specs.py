@@ -33,6 +33,7 @@ NORMATIVE = {
     "protocol/monitor.md": "MN",
     "protocol/watermark.md": "B",
     "protocol/weight-watermark.md": "WW",
+    "protocol/withholding.md": "WH",
     "protocol/fingerprint.md": "F",
     "protocol/overlap.md": "H",
     "protocol/findings.md": "Z",

@@ -7,7 +7,6 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from glasslog.claims.verdict.objections import Level
 from glasslog.text.quoting import quote_source, quote_title
 from glasslog_host.errors import OperatingError
 
@@ -386,9 +385,3 @@ def name_attested(verdict: VerifiedModel | VerificationError) -> str:
 def reject(code: str, fact: str, next_step: str) -> NoReturn:
     """Refuse a model for one reason."""
     raise VerificationError(REFUSED, [Reason(code, fact, next_step)])
-
-
-def is_objected_to(failure: VerificationError) -> bool:
-    """Return whether a model was refused for what the log has against it, and not for something that it lacks."""
-    objecting = {each["code"] for each in failure.objections if each["level"] != Level.NOTE}
-    return failure.status == REFUSED and any(reason.code in objecting for reason in failure.reasons)

@@ -8,15 +8,17 @@ from collections.abc import Callable, Generator, Iterable
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from hashlib import file_digest, sha256
 from importlib import import_module
 from importlib.util import find_spec
+from itertools import islice
 from pathlib import Path
 
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
+from glasslog.claims.index.digest_search import StatementSearch
 from glasslog.claims.index.restatements import apply_withheld
 from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, ResultCache
 from glasslog.claims.index.weights_attribution import list_claimants
@@ -38,6 +40,7 @@ from glasslog_reader.auditing.saved_results import SavedResults
 from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
 from glasslog_reader.trusted_examiners import apply_trust, view_trusting
 
+_SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
 _NO_WORKERS_SECONDS = 5.0  # short, because the audit can continue without the cluster
 _LEAF_BYTES = 128  # a low estimate of a leaf's size
@@ -59,6 +62,17 @@ def select_publisher(claims: Claims, report: Report, root: bytes, publisher: str
             return None
         raise OperatingError(error.code, error.fact) from error
     return publisher
+
+
+def _find_foreign(claims: Claims, report: Report, audit_again: Callable[..., Report]) -> None:
+    """Record which cited attestations the log has among third-party types. That takes a second pass over it."""
+    unknown = frozenset(islice(claims.store.unknown(), _SOUGHT_MAX)) if claims.has_foreign else frozenset[bytes]()
+    if not unknown:
+        return
+    search = StatementSearch(unknown, claims.up_to)
+    again = audit_again(listener=search)
+    if (again.root, again.findings.count) == (report.root, 0):
+        claims.store.add_foreign({identifier: identifier in search.found for identifier in unknown})
 
 
 def measure_software() -> Software:
@@ -153,14 +167,10 @@ class Auditor:
                     progress,
                 )
             report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
-            search = None
-            if self.collected is not None and report.is_whole and self.options.checks_rules:
-                search = self.collected.search_foreign()
-            if self.collected is not None and search is not None:
-                again = audit(source, listener=search, progress=progress, ahead=workers)
-                if (again.root, again.findings.count) == (report.root, 0):
-                    self.collected.add_foreign(search)
             if self.collected is not None:
+                if report.is_whole and self.options.checks_rules:
+                    audit_again = partial(audit, source, progress=progress, ahead=workers)
+                    _find_foreign(self.collected, report, audit_again)
                 apply_withheld(self.collected, report.withheld)
         if state is not None and state.resumed is not None:
             size, seconds = state.resumed

@@ -14,7 +14,6 @@ from glasslog.encoding.codec import Value
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement
 from glasslog.errors import DecodeError
 from glasslog.ledger.entry import STATEMENT_START, read_entry, read_valid_entry
-from glasslog.ledger.stub import Stub
 from glasslog.predicates.base import Predicate, read_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, TENSORS
 from glasslog.predicates.files_digest import find_files_digest, list_identifying_files, list_weight_files
@@ -25,6 +24,7 @@ from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
 
 if TYPE_CHECKING:
+    from glasslog.ledger.stub import Stub
     from glasslog.search_index.search_keys import Role
 
 ENTRIES_CACHED = 2_048  # decoded entries of any size that one lookup keeps

@@ -6,7 +6,6 @@ keeps in memory or on disk, and can always rebuild from the log.
 
 from __future__ import annotations
 
-from hashlib import sha256
 from struct import Struct
 from typing import NamedTuple, Protocol
 
@@ -21,7 +20,7 @@ from glasslog.publishers.statements import (
     encode_key,
     sponsor_of,
 )
-from glasslog.publishers.withheld_envelope import WithheldEnvelope
+lazy from glasslog.publishers.withheld_envelope import WithheldEnvelope
 
 _NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _SPONSORS = b"n", b"k", b"f", b"s", b"a"
 _WITHHELD = b"w"
@@ -94,12 +93,12 @@ class Registry:
         """
         if isinstance(entry, VerifiedEnvelope):
             return self._accept(author, entry)
-        if isinstance(entry, WithheldEnvelope):
-            return self._accept_withheld(index, author, entry)
         if isinstance(entry, ParsedAdmission):
             self._admit(index, author, entry)
-        else:
+        elif isinstance(entry, VerifiedKeySet):
             self._replace_keys(index, entry)
+        else:
+            return self._accept_withheld(index, author, entry)
         return None
 
     def withheld_credit(self, index: int) -> Credit | None:
@@ -166,12 +165,7 @@ class Registry:
     def _accept_withheld(self, index: int, author: str, withheld: WithheldEnvelope) -> Credit:
         """Apply a withheld envelope, without which the key's later envelopes would have the wrong numbers."""
         key_set = self.key_set(withheld.publisher)
-        names = () if key_set is None else key_set.names
-        name = next((name for name in names if sha256(name.encode()).digest() == withheld.name_hash), None)
-        if name is None:
-            raise AdmissionError("ENVELOPE-07", "the publisher's key set does not list the name in a withheld envelope")
-        envelope = VerifiedEnvelope(name, withheld.publisher, withheld.key, withheld.seq, withheld.id, {})
-        credit = self._accept(author, envelope)
+        credit = self._accept(author, withheld.restore(() if key_set is None else key_set.names))
         self._table[_WITHHELD + index.to_bytes(8)] = cbor2.dumps(credit)
         return credit
 

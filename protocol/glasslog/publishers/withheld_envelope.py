@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from hashlib import sha256
 from typing import NamedTuple
+
+from glasslog.errors import AdmissionError
+from glasslog.publishers.statements import VerifiedEnvelope
 
 
 class WithheldEnvelope(NamedTuple):
@@ -17,3 +22,14 @@ class WithheldEnvelope(NamedTuple):
     name_hash: bytes
     id: bytes
     type: str | None
+
+    def restore(self, names: Iterable[str]) -> VerifiedEnvelope:
+        """Return the envelope without its attestation, given the names in its publisher's key set.
+
+        Raises:
+            AdmissionError: ENVELOPE-07, it has none of them.
+        """
+        for name in names:
+            if sha256(name.encode()).digest() == self.name_hash:
+                return VerifiedEnvelope(name, self.publisher, self.key, self.seq, self.id, {})
+        raise AdmissionError("ENVELOPE-07", "the publisher's key set does not list the name in a withheld envelope")

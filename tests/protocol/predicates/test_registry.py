@@ -62,6 +62,7 @@ def test_every_predicate_the_issue_of_a_lab_needs_is_there() -> None:
         "dataset",
         "rights",
         "api-usage",
+        "withholding",
         "training-run",
         "training-segment",
         "evaluation-bar",

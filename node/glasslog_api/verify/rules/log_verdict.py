@@ -24,12 +24,13 @@ from glasslog.predicates.withdrawal import WITHDRAWAL_PREFIX
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, is_objected_to, replace_reasons
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
 from glasslog_api.verify.rules.checkpoint_age import find_age_problem
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.selection import Find, Outcome, select_rule
 from glasslog_api.verify.search.download_search import DownloadSearch
 from glasslog_api.verify.search.evidence import Evidence, Wanted
+from glasslog_api.verify.search.log_copies import is_objected_to
 from glasslog_api.verify.search.log_search import LogSearch, is_current
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.log_view import LogView

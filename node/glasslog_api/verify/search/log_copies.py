@@ -14,8 +14,9 @@ from queue import Empty, SimpleQueue
 from threading import Thread
 from typing import NamedTuple
 
+from glasslog.claims.verdict.objections import Level
 from glasslog_api.verify.request import KnownCopies, LogCopy, Request
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, is_objected_to
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
 from glasslog_host.errors import OperatingError
 from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader.sources import open_source
@@ -144,6 +145,12 @@ def _is_final(failure: VerificationError) -> bool:
         if reason.code.startswith("LOCATION-"):
             return True  # The model's files could not be fetched.
     return is_objected_to(failure)
+
+
+def is_objected_to(failure: VerificationError) -> bool:
+    """Return whether a model was refused for what the log has against it, and not for something that it lacks."""
+    objecting = {each["code"] for each in failure.objections if each["level"] != Level.NOTE}
+    return failure.status == REFUSED and any(reason.code in objecting for reason in failure.reasons)
 
 
 def _is_about_model(failure: VerificationError) -> bool:

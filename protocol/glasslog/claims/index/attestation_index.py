@@ -10,7 +10,6 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import wraps
-from itertools import islice
 from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
@@ -29,7 +28,6 @@ from glasslog.claims.index.claim_store import (
 )
 from glasslog.claims.index.result_cache import CHEAP_RESULTS_MAX, COSTLY_READS, ResultCache
 from glasslog.claims.index.typed_attestation import Attribution, Claim, list_mentions, read_claim, read_entry
-from glasslog.claims.index.withheld_claims import GuardedStore
 from glasslog.encoding.statement import Statement
 from glasslog.ledger.entry import Genesis
 from glasslog.ledger.independence import EpochLabels
@@ -43,18 +41,17 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Key, UnreadableWithdrawal, Withdrawal, list_targets, reaches
-from glasslog.predicates.withholding import Withholding
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
-from glasslog.withholding.withheld_entry import WithheldEntry
+lazy from glasslog.claims.index.withheld_claims import GuardedStore  # most copies have no stub
+lazy from glasslog.predicates.withholding import Withholding
 
 if TYPE_CHECKING:
-    from glasslog.claims.index.digest_search import StatementSearch
+    from glasslog.withholding.withheld_entry import WithheldEntry
 
 __all__ = ["Claims", "ClaimsReader", "cached"]
 
-_SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
 _CLAIMS_CACHED = 4_096
 _CACHED_LEAF_BYTES_MAX = 4_096  # few larger leaves are cached: 60 kB decode to many objects
@@ -96,7 +93,7 @@ class Claims(Listener):
         self._registry = registry or Registry(store.registry)
         self._publishers: Mapping[str, int | None] | None = {}  # those included, each below a log index; None: all
         self.epoch_history: EpochHistory = ()  # the membership of each epoch
-        self._up_to = up_to
+        self.up_to = up_to
         self._store = store
         self._reader = ClaimsReader(up_to)
         self._is_flushed = True
@@ -116,6 +113,7 @@ class Claims(Listener):
         self.before: int | None = None
         self._needed_authors: frozenset[str] | None = None  # see ``for_authors``
         self.withheld: Sequence[WithheldEntry] = ()  # see ``guard``
+        self._is_guarded = False
         self._twin = self  # of the whole: the same claims with the guard if these have none, and the reverse
 
     # --- audit listener ---
@@ -181,38 +179,24 @@ class Claims(Listener):
         self.withheld = withheld
         twin = self._view(None, None)
         twin._whole, twin._twin = twin, self  # noqa: SLF001 - a copy of this object
-        self._twin, self._store = twin, cast("ClaimStore", GuardedStore(store, withheld))
+        self._twin, self._store, self._is_guarded = twin, cast("ClaimStore", GuardedStore(store, withheld)), True
         self._cache, self._retracted_at = ResultCache(CHEAP_RESULTS_MAX), {}
 
     @property
     def unguarded(self) -> Claims:
         """The same view, in which withheld entries count as absent. Nothing favourable may be concluded from it."""
-        return self._switch() if isinstance(self._store, GuardedStore) else self
+        return self._switch() if self._is_guarded else self
 
     @property
     def guarded(self) -> Claims:
         """The reverse of ``unguarded``."""
-        return self._switch() if self.withheld and not isinstance(self._store, GuardedStore) else self
+        return self._switch() if self.withheld and not self._is_guarded else self
 
     def _switch(self) -> Claims:
         view = self._view(self.author, self.before)
-        for name in ("_whole", "_store", "_cache", "_retracted_at"):
+        for name in ("_whole", "_store", "_cache", "_retracted_at", "_is_guarded"):
             setattr(view, name, getattr(self._whole._twin, name))  # noqa: SLF001 - the original of this object
         return view
-
-    def search_foreign(self) -> StatementSearch | None:
-        """Return a listener that finds cited attestations of third-party types in a second pass; None if unneeded.
-
-        Pass the listener to ``add_foreign`` afterwards.
-        """
-        from glasslog.claims.index.digest_search import StatementSearch  # only an audit needs it
-
-        unknown = frozenset(islice(self.store.unknown(), _SOUGHT_MAX)) if self.has_foreign else frozenset[bytes]()
-        return StatementSearch(unknown, self._up_to) if unknown else None
-
-    def add_foreign(self, search: StatementSearch) -> None:
-        """Record which cited attestation ids the second audit pass found among third-party types."""
-        self.store.add_foreign({identifier: identifier in search.found for identifier in search.ids})
 
     @property
     def has_foreign(self) -> bool:
@@ -235,7 +219,7 @@ class Claims(Listener):
     def queries(self) -> ClaimQueries:
         """The store's queries. They are complete for the authors of this view, and may return others' entries too."""
         store = self.store
-        if not store.searches_index and not isinstance(store, GuardedStore):
+        if not store.searches_index and not self._is_guarded:
             return store
         if self.author is not None:
             authors = Authors(frozenset([self.author]))
@@ -324,8 +308,7 @@ class Claims(Listener):
         rival's withheld entry is no obstacle. Their attestations may still be returned. Of the views that are made
         from the result, only ``logged`` stays narrow.
         """
-        can_narrow = self._store.searches_index or isinstance(self._store, GuardedStore)
-        if not can_narrow or self.before is not None:
+        if not (self._store.searches_index or self._is_guarded) or self.before is not None:
             return self
         view = self._view(self.author, None)
         view._needed_authors = frozenset(authors)  # noqa: SLF001 - a copy of this object

@@ -33,7 +33,6 @@ from glasslog.encoding.statement import Statement
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.ledger.membership import Membership
-from glasslog.ledger.stub import read_stub
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, SEALED, TENSORS
@@ -56,6 +55,7 @@ from glasslog.publishers.statements import (
     unwrap,
     verify_publisher_entry,
 )
+lazy from glasslog.ledger.stub import read_stub
 
 UNREADABLE_KEY = "unreadable"
 """The kind of key under which a claim store finds unreadable withdrawals by the digests that they name."""

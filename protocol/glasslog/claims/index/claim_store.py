@@ -16,7 +16,7 @@ from glasslog.claims.index.typed_attestation import Attribution
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.registry import Table
 from glasslog.publishers.statements import PublisherEntry
-from glasslog.publishers.withheld_envelope import WithheldEnvelope
+lazy from glasslog.publishers.withheld_envelope import WithheldEnvelope
 
 type Digest = tuple[str, bytes]  # algorithm, value
 type StoreQuery = tuple[str, str, bytes, str | None]  # role, algorithm, digest, type

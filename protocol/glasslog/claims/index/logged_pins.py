@@ -1,4 +1,4 @@
-"""Find pins by source, commit or weights, and compare what two pinners received (pins.md, PN3)."""
+"""Find pins by source, commit or weights (pins.md, PN3)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.file_listing import NO_DOWNLOAD, Listing, LocalFiles, compare_digests
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.field_types import GIT_COMMIT, SOURCE, TENSORS
 from glasslog.predicates.pin import Pin, digest_source, name_pin
@@ -73,29 +72,3 @@ def in_log_order(pins: Iterable[Claim[Pin]]) -> list[Claim[Pin]]:
     """Return each of these pins once, in log order."""
     by_index = {pin.index: pin for pin in pins}
     return [by_index[index] for index in sorted(by_index)]
-
-
-def compare_pins(one: Pin, other: Pin, local: LocalFiles = NO_DOWNLOAD) -> list[str] | None:
-    """Return the sorted names of the files in which two pins differ; None if they have nothing that can be compared.
-
-    A file that only one pin lists is a difference only if the other covers the whole repository. ``local`` is a
-    download of the first pin, whose measured digests must agree too.
-    """
-    if one.manifest is not None or other.manifest is not None:
-        if one.manifest is None or other.manifest is None or one.include != other.include:
-            return None
-        is_same = digest_of(one.manifest, "sha256") == digest_of(other.manifest, "sha256")
-        return [] if is_same else [one.manifest.name or "the file list"]
-    ours, measured, theirs = Listing.of(one).files, Listing.of(one, local).files, Listing.of(other).files
-
-    def differs(name: str) -> bool:
-        if name not in ours or name not in theirs:
-            return True
-        return any(False in compare_digests(files[name], theirs[name]) for files in (ours, measured))
-
-    compared = ours.keys() & theirs.keys()
-    if not other.include or one.include == other.include:
-        compared |= ours.keys()
-    if not one.include or one.include == other.include:
-        compared |= theirs.keys()
-    return sorted(filter(differs, compared)) if compared else None

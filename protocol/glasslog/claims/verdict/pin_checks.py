@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.file_listing import NO_DOWNLOAD, Listing, LocalFiles
-from glasslog.claims.index.logged_pins import LoggedPin, compare_pins, list_observations
-from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.file_listing import NO_DOWNLOAD, Listing, LocalFiles, compare_digests
+from glasslog.claims.index.logged_pins import LoggedPin, list_observations
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.unreadable_withdrawals import list_own_unreadable
 from glasslog.claims.index.withdrawals import identify_weights, list_withdrawals
 from glasslog.claims.lineage.pinned_sources import list_card_bases, list_pinned_sources, list_released_models
@@ -30,7 +30,7 @@ def check_observations(
     """Report the standing pins of the same commit that have other bytes."""
     relied_on = {pin.author, *accepted}
     for other in list_observations(claims.trusting(accepted).logged, pin):
-        differing_files = compare_pins(pin.predicate, other.predicate, local)
+        differing_files = _compare_pins(pin.predicate, other.predicate, local)
         if not differing_files or not is_standing(claims, other):
             continue
         # Any member can pin false bytes, so the disagreement is only a note unless the reader relies on that member.
@@ -67,7 +67,7 @@ def _has_files_of(observation: Claim[Pin], pin: Claim[Pin]) -> bool:
     if not observed.confirms(wanted, wanted.files):
         return False
     # None would mean that the two cannot be compared, which confirms nothing.
-    return compare_pins(observation.predicate, pin.predicate) == []
+    return _compare_pins(observation.predicate, pin.predicate) == []
 
 
 # --- the sources of a pin ---
@@ -101,3 +101,29 @@ def check_released_sources(
         for objection in check_lineage(claims, model, others, NO_DOWNLOAD):
             if objection.code in (Code.SOURCE_WITHDRAWN, Code.UNREADABLE_WITHDRAWAL):
                 yield objection
+
+
+def _compare_pins(one: Pin, other: Pin, local: LocalFiles = NO_DOWNLOAD) -> list[str] | None:
+    """Return the sorted names of the files in which two pins differ; None if they have nothing that can be compared.
+
+    A file that only one pin lists is a difference only if the other covers the whole repository. ``local`` is a
+    download of the first pin, whose measured digests must agree too.
+    """
+    if one.manifest is not None or other.manifest is not None:
+        if one.manifest is None or other.manifest is None or one.include != other.include:
+            return None
+        is_same = digest_of(one.manifest, "sha256") == digest_of(other.manifest, "sha256")
+        return [] if is_same else [one.manifest.name or "the file list"]
+    ours, measured, theirs = Listing.of(one).files, Listing.of(one, local).files, Listing.of(other).files
+
+    def differs(name: str) -> bool:
+        if name not in ours or name not in theirs:
+            return True
+        return any(False in compare_digests(files[name], theirs[name]) for files in (ours, measured))
+
+    compared = ours.keys() & theirs.keys()
+    if not other.include or one.include == other.include:
+        compared |= ours.keys()
+    if not one.include or one.include == other.include:
+        compared |= theirs.keys()
+    return sorted(filter(differs, compared)) if compared else None
