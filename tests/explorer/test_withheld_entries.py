@@ -113,15 +113,12 @@ def test_a_hidden_withdrawal_leaves_its_model_unknown_whatever_the_notices(eithe
     copies = [either.without(tmp_path / name, f"recall {name}") for name in RECALLED]
     for place, answers in enumerate(either.answer(copies, *RECALLED)):
         name, hidden = RECALLED[place], answers.pop(place)
-        why = (
-            "the answer may depend on it"
-            if name in ("confirmed", "crowded")
-            else "too few validators confirm what it is"
-        )
+        is_explained = name in ("confirmed", "crowded")
+        why = "the answer may depend on it" if is_explained else "too few validators confirm what it is"
         reason = f"This copy withholds entry {either.indices[f'recall {name}']} by {LAB}, and {why}."
         assert (hidden["state"], list_reasons(hidden)) == ("unknown", [reason]), name
         assert "not-stated" not in [row["key"] for row in hidden["rows"]]
-        assert {answer["state"] for answer in answers} == {"withdrawn"}, "flags stay"
+        assert {answer["state"] for answer in answers} == {"withdrawn" if is_explained else "unknown"}, name
 
 
 def test_only_an_unexplained_stub_concerns_every_model(either, tmp_path):
@@ -163,20 +160,9 @@ def test_only_a_stub_that_may_be_an_agreement_removes_a_prohibition(tmp_path):
     unexplained = replace(site.stub("remark"), length=1)
     copies = [site.without(tmp_path / "explained", "remark")]
     copies.append(withhold(site.world, site.folder, tmp_path / "unexplained", {site.indices["remark"]: unexplained}))
-    flagged, unknown = (answers[0] for answers in site.answer(copies, "student"))
-    assert (flagged["state"], "withholds" in list_reasons(flagged)[-1], unknown["state"]) == (
-        "flagged",
-        True,
-        "unknown",
-    )
-
-
-def test_a_restated_entry_stays_undetermined(tmp_path):
-    story = tell(Story().add("again", Step(LAB, HONEST["tuned"].make, members={"description": "Other words."})))
-    confirm(story.world, story.indices["tuned"])
-    story.world.publish()
-    site = Site(story.world, story.indices, write_site(story.world, tmp_path / "site"))
-    assert site.answer([site.without(tmp_path / "copy", "tuned")], "tuned")[0][0]["state"] == "unknown"
+    answers = [answers[0] for answers in site.answer(copies, "student")]
+    assert [answer["state"] for answer in answers] == ["unknown", "unknown"]
+    assert [["withholds" in reason for reason in list_reasons(answer)] for answer in answers] == [[False, True], [True]]
 
 
 def test_a_publishers_withdrawal_and_key_set_cannot_be_hidden(tmp_path):
@@ -195,7 +181,7 @@ def test_a_publishers_withdrawal_and_key_set_cannot_be_hidden(tmp_path):
     assert [[answer["state"] for answer in answers] for answers in site.answer(copies, "kept", "recalled")] == [
         ["not-flagged", "withdrawn"],
         ["not-flagged", "unknown"],
-        ["unknown", "withdrawn"],
+        ["unknown", "unknown"],
         ["not-flagged", "withdrawn"],
     ]
 
@@ -334,3 +320,21 @@ def test_files_are_not_as_published_if_a_withdrawal_may_be_hidden(reader, tmp_pa
         reader.open(site.address, "file")
         choose_folder(reader, folders["kept"])
         assert read_verdict(reader) == "same"
+
+
+def test_files_are_not_refused_if_a_stub_may_lift_the_refusal(reader, tmp_path):
+    story, folder = RelayedStory(), write_files(tmp_path / "files", folder_of(0))
+    story.steps.clear()
+    publish(story, "recalled", folder)
+    withdraw_step(story, "release of recalled", "safety")
+    world = story.grow()
+    index = len(world.leaves)
+    world.add_height([world.say(LAB, attest_model("unexplained"))])
+    world.publish()
+    site = write_site(world, tmp_path / "site")
+    copy = withhold(world, site, tmp_path / "copy", {index: stub_of(world, index)})
+    for served, verdict in ((site, "withdrawn"), (copy, "unsure")):
+        with host(served) as hosted:
+            reader.open(hosted.address, "file")
+            choose_folder(reader, folder)
+            assert read_verdict(reader) == verdict

@@ -10,6 +10,7 @@ import type {
   WithheldEntry,
   WithheldHit,
 } from "../search/types.ts";
+import { isDescription } from "../search/withheld.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
 import { isMap } from "../verifier/cbor.ts";
@@ -166,6 +167,11 @@ export class Claims {
   mayLack(kind: Kind): boolean {
     const mayBeOfKind = ({ type }: WithheldEntry) => type === null || (TYPE_PREFIX + kind).startsWith(type);
     return this.#isCut || this.#shared.isUncovered || this.withheld.some(mayBeOfKind);
+  }
+
+  /** Whether a withheld entry may be what lifts a flag, such as a suspended publisher's new admission (WH5). */
+  get mayLiftFlags(): boolean {
+    return !this.withheld.every(isDescription);
   }
 
   get #hasGap(): boolean {

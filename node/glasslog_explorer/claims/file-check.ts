@@ -153,7 +153,7 @@ export async function checkFiles(
   }
   return {
     ...best,
-    verdict: verdict === "same" && isBehind ? "unsure" : verdict,
+    verdict: verdict === "same" && isBehind ? "unsure" : weighWithheld(claims, verdict),
     thing: toArtifactRef(artifactOf(best.work)),
     objections: [...new Set(refusals.flatMap(({ indices }) => indices))],
     isBehind,
@@ -243,6 +243,12 @@ export async function judgeMatch(
   if (refusals.length) return { verdict: "refused", refusals };
   const isCertain = isComplete && !claims.isCut && !checkAge(log);
   return { verdict: isCertain ? "same" : "unsure", refusals };
+}
+
+/** Return a verdict as far as it holds whatever the withheld entries say: one of them may lift a refusal (WH5). */
+export function weighWithheld(claims: Claims, verdict: Verdict): Verdict {
+  const isRefusal = ["withdrawn", "conflict", "key", "refused"].includes(verdict);
+  return isRefusal && claims.mayLiftFlags ? "unsure" : verdict;
 }
 
 /** A forged checkpoint, or one of another epoch, is ignored. */

@@ -47,7 +47,7 @@ import { weighReplay } from "./replay-weighing.ts";
 import { describeOtherLinks, weighExaminations } from "./result-flags.ts";
 import { findShownWork, weighForHeadline } from "./result-weighing.ts";
 import { listClaiming } from "./root-commitments.ts";
-import { findUnclaimed, listAllObjections, selectShown } from "./status.ts";
+import { findUnclaimed, listAllObjections, selectCertain, selectShown } from "./status.ts";
 import { summarizeClaim } from "./summaries.ts";
 import { buildTimeline } from "./timeline.ts";
 import { listConcerningWeights } from "./training-stages.ts";
@@ -148,8 +148,7 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
     facts: { lineage, training: read.training, results, recorded, cards, flags: objections.flags },
     releases,
     headline,
-    warnings,
-    notes,
+    ...selectCertain(claims, objections.flags, objections.notes),
     found,
     cards,
     about,

@@ -14,6 +14,7 @@ import {
   listRoots,
   listSought,
   type Verdict,
+  weighWithheld,
 } from "./file-check.ts";
 import { findPins, type LoggedPin } from "./logged-pins.ts";
 import { listObstacles } from "./release-status.ts";
@@ -63,7 +64,7 @@ export async function checkPins(finder: Finder, log: Log, local: LocalFiles, ind
   const verdict = judgeFiles(best, best.refusals, local.isFolder);
   return {
     ...best,
-    verdict: verdict === "same" ? (await judgeMatch(claims, log, best.pin)).verdict : verdict,
+    verdict: weighWithheld(claims, verdict === "same" ? (await judgeMatch(claims, log, best.pin)).verdict : verdict),
     status,
     others: rest.map(({ pin }) => pin),
     hasRivals: rest.some((other) => other.refusals.length > 0 || countDifferences(other) > countDifferences(best)),

@@ -68,7 +68,7 @@ async function describeUnclaimed(claims: Claims, digest: Uint8Array): Promise<St
   const root = await findRequested(claims, "model", digest);
   if (!(await findUnclaimed(claims, root))) return null;
   const flags = await flagResults(claims, await weighResults(claims, await findShownWork(claims, root)));
-  return { competing: NO_CLAIMS, ...selectShown(flags, []), isUnclaimed: true, isCut: claims.isCut };
+  return { competing: NO_CLAIMS, ...selectCertain(claims, flags, []), isUnclaimed: true, isCut: claims.isCut };
 }
 
 /** Return the first finding about a model that nobody claims. A pin's page replaces it unless an examiner has a result. */
@@ -119,7 +119,7 @@ export async function describePinStatus(claims: Claims, log: Log, pin: LoggedPin
   ]);
   return {
     competing: NO_CLAIMS,
-    ...selectShown([...flags, ...tested, ...withdrawn], [...notes, ...links]),
+    ...selectCertain(claims, [...flags, ...tested, ...withdrawn], [...notes, ...links]),
     isCut: claims.isCut,
   };
 }
@@ -132,7 +132,7 @@ export async function describeObjections(
   trustedAs?: string,
 ): Promise<Pick<Status, "warnings" | "notes">> {
   const { flags, notes } = await listAllObjections(claims, log, lineage, trustedAs);
-  return selectShown(flags, notes);
+  return selectCertain(claims, flags, notes);
 }
 
 /** Like `describeObjections`, but with all flags and notes, and not only the first ones. */
@@ -159,6 +159,11 @@ export async function listAllObjections(
   const all = [...flags, ...tested, ...prohibited, ...contaminated];
   const byKind = FLAGS.flatMap((kind) => withoutRepeats(all.filter((flag) => flag.kind === kind)));
   return { flags: byKind, notes: [...notes, ...links] };
+}
+
+/** Like `selectShown`, but a flag that a withheld entry may lift is only a note (WH5). */
+export function selectCertain(claims: Claims, flags: readonly Warning[], notes: readonly Remark[]) {
+  return claims.mayLiftFlags ? selectShown([], [...flags, ...notes]) : selectShown(flags, notes);
 }
 
 /** Return the first flags of each kind, and the first notes. */

@@ -40,7 +40,9 @@ export function offerProof(screen: Screen, log: Log, entry: CreditedEntry): Chil
 
 export function offerProofs(screen: Screen, { log, finder }: Visit, indices: readonly number[]): Child {
   const save = async () => {
-    const entries = (await Promise.all(indices.map((index) => finder.entry(index)))).filter((entry) => entry !== null);
+    const found = (await Promise.all(indices.map((index) => finder.entry(index)))).filter((entry) => entry !== null);
+    // This copy cannot prove a withheld entry, even if it is restated.
+    const entries = found.filter(({ restatedAt }) => restatedAt === undefined);
     const proofs = await Promise.all(
       entries.map(async (entry) => [nameProof(entry), await log.proof(entry.index, entry.relayed?.credit)]),
     );

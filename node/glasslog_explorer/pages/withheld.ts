@@ -50,7 +50,8 @@ export function nameWithheld(entries: readonly WithheldEntry[]): Child[] {
   return others.length ? [...named, joined([say("site.withheld.others"), sources(others)])] : named;
 }
 
-function describeStanding({ isExplained }: WithheldEntry): HTMLElement {
+function describeStanding({ isExplained, standIn }: WithheldEntry): HTMLElement {
+  if (standIn?.restatedAt !== undefined) return paragraph(say("site.withheld.restated"), sources([standIn.restatedAt]));
   return paragraph(say(isExplained ? "site.withheld.confirmed" : "site.withheld.unconfirmed"));
 }
 

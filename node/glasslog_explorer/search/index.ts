@@ -132,7 +132,8 @@ class IndexFinder implements Finder {
   }
 
   async entry(index: number): Promise<CreditedEntry | null> {
-    const entry = await this.log.entry(index);
+    const withheld = await this.withheld.at(index);
+    const entry = withheld?.standIn ?? (await this.log.entry(index));
     return entry && this.#publishers.credit(entry);
   }
 
@@ -140,11 +141,16 @@ class IndexFinder implements Finder {
     return this.#publishers.find(nameOrId);
   }
 
-  /** Return the matching entries as members logged them. */
+  /** Return the matching entries as members logged them, with the stand-ins of restated ones. */
   async select(question: Question | null, paging: Paging): Promise<SearchResult> {
     if (!question) return { entries: [], hasMore: false };
     const { stubs, ...found } = await this.#run(question, paging);
-    return stubs.length ? { ...found, withheld: await this.withheld.meet(stubs, question) } : found;
+    if (!stubs.length) return found;
+    const { standIns, hits } = await this.withheld.meet(stubs, question);
+    const entries = [...found.entries, ...standIns].sort((one, other) => one.index - other.index);
+    if (paging.newestFirst) entries.reverse();
+    const hasMore = found.hasMore || entries.length > paging.most;
+    return { entries: entries.slice(0, paging.most), hasMore, withheld: hits };
   }
 
   async #run(question: Question, paging: Paging): Promise<SearchResult & { stubs: number[] }> {
@@ -181,7 +187,8 @@ class IndexFinder implements Finder {
     }
     for (const bundle of await this.#bundles.from(this.#scope.read)) {
       for (const { terms } of bundle.hits(question)) add(terms.sealer ? "sealer" : "author", 1);
-      await this.withheld.meet(bundle.stubs, question);
+      const { standIns } = await this.withheld.meet(bundle.stubs, question);
+      counts.statements += standIns.length;
     }
     await this.#lists.judge();
     return counts;

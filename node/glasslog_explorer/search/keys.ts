@@ -99,7 +99,7 @@ export function termsOf(leaf: Uint8Array): Terms {
   return read.kind === "statement" ? termsOfStatement(read.author, read.statement) : {};
 }
 
-function termsOfStatement(author: string, { id, type, subjects, predicate }: Statement): Terms {
+export function termsOfStatement(author: string, { id, type, subjects, predicate }: Statement): Terms {
   const names = [...subjects.map(({ name }) => name), predicate.name].filter((name) => typeof name === "string");
   let words: string[] | undefined;
   return {

@@ -93,7 +93,7 @@ export class Publishers {
 
   async #credit(outer: CreditedEntry, statement: Statement): Promise<CreditedEntry> {
     const { index } = outer;
-    const envelope = verifyPublisherEntry(statement, this.#log.genesis) as VerifiedEnvelope;
+    const envelope = outer.withheldEnvelope ?? (verifyPublisherEntry(statement, this.#log.genesis) as VerifiedEnvelope);
     const { indexed, read } = await this.#index.coverage();
     if (indexed < Math.min(read, index)) throw new Refusal("limit", "a part of the log before it is not searched");
     const credit = await this.#accept({ index, author: outer.author.name, entry: envelope });
@@ -188,8 +188,9 @@ export class Publishers {
   }
 
   #verify(entries: readonly CreditedEntry[]): Logged[] {
-    return entries.flatMap(({ index, author, statement }) => {
-      const entry = statement && attempt(() => verifyPublisherEntry(statement, this.#log.genesis));
+    return entries.flatMap(({ index, author, statement, withheldEnvelope }) => {
+      const entry =
+        withheldEnvelope ?? (statement && attempt(() => verifyPublisherEntry(statement, this.#log.genesis)));
       return entry && !(entry instanceof Refusal) ? [{ index, author: author.name, entry }] : [];
     });
   }

@@ -2,7 +2,7 @@
 
 import type { Withholding } from "../claims/declarations.ts";
 import type { Log } from "../verifier/log.ts";
-import type { LoggedAdmission, NameRecord } from "../verifier/publishers.ts";
+import type { LoggedAdmission, NameRecord, VerifiedEnvelope } from "../verifier/publishers.ts";
 import type { Refusal } from "../verifier/refusal.ts";
 import type { Credit, Entry, Statement, WithheldLeaf } from "../verifier/types.ts";
 import type { NameQuery } from "./matching.ts";
@@ -43,12 +43,16 @@ export interface Publisher {
   currentNames: string[];
 }
 
-/** With `relayed`, `author` and `statement` are the publisher's. `leaf` is always what a member logged. */
+/** With `relayed`, `author` and `statement` are the publisher's. `leaf` is what a member logged, or a stand-in for it. */
 export interface CreditedEntry extends Entry {
   /** `disownedAt` is the log index of the key set that disowns the entry. Sequence numbers are not checked. */
   relayed?: { credit: Credit; publisher: Publisher; envelope: Statement; disownedAt: number | null };
   /** Why an envelope is not credited. If the reason is "limit", it could not be checked. */
   rejection?: Refusal;
+  /** For the stand-in of a withheld entry, the log index of its restatement (WH6). A stand-in has no proof. */
+  restatedAt?: number;
+  /** For the stand-in of an envelope, what verifying the withheld one would give. */
+  withheldEnvelope?: VerifiedEnvelope;
 }
 
 export interface Paging {
@@ -82,6 +86,8 @@ export interface WithheldEntry extends WithheldLeaf {
   isExplained: boolean;
   /** The confirmed type, which for an envelope is the inner one. Null if it is unconfirmed or a third party's. */
   type: string | null;
+  /** The entry that counts in its place, if its author has restated it (WH6). */
+  standIn: CreditedEntry | null;
 }
 
 export interface WithheldHit {
@@ -146,7 +152,7 @@ export interface Finder {
   readonly withheld: MetStubs;
   searchNames(query: NameQuery, options: NameOptions): NameSearch;
   find(query: Query, paging: Paging): Promise<SearchResult>;
-  /** Like `Log.entry`, and credits an envelope. */
+  /** Like `Log.entry`, but credits an envelope, and returns the stand-in of a restated entry. */
   entry(index: number): Promise<CreditedEntry | null>;
   publisher(nameOrId: string | Uint8Array): Promise<Publisher | null>;
   /** Return how many entries the index has for an author or a type, without reading them. */

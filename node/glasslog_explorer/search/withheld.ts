@@ -1,5 +1,5 @@
 /**
- * Decide what the stubs that searches meet may hide (specs/protocol/withholding.md, WH2 to WH4).
+ * Decide what the stubs that searches meet may hide (specs/protocol/withholding.md, WH2 to WH6).
  * A search reads every entry bundle that may have a match, so it meets every stub that may hide one.
  */
 
@@ -10,11 +10,21 @@ import { Cache } from "../verifier/cache.ts";
 import { encode } from "../verifier/cbor.ts";
 import type { Log } from "../verifier/log.ts";
 import { ADMISSION_TYPE, ENVELOPE_TYPE, KEY_SET_TYPE, PUBLISHER } from "../verifier/publishers.ts";
+import { asRefusal } from "../verifier/refusal.ts";
 import { TERM_BYTES } from "../verifier/stub.ts";
 import { range } from "../verifier/tree.ts";
-import type { Entry, ValueMap, WithheldLeaf } from "../verifier/types.ts";
-import { isDigest, keyOf, type QueryTerm, type Question, ROLES } from "./keys.ts";
-import type { MetStubs, Paging, SearchResult, WithheldEntry, WithheldHit, WithholdingNotice } from "./types.ts";
+import type { Entry, Statement, ValueMap, WithheldLeaf } from "../verifier/types.ts";
+import { isDigest, keyOf, matchesQuestion, type QueryTerm, type Question, ROLES, termsOfStatement } from "./keys.ts";
+import { isRestatement, makeStandIn } from "./restatements.ts";
+import type {
+  CreditedEntry,
+  MetStubs,
+  Paging,
+  SearchResult,
+  WithheldEntry,
+  WithheldHit,
+  WithholdingNotice,
+} from "./types.ts";
 
 const NOTICE_TYPE = `${TYPE_PREFIX}withholding:v1`;
 const WITHDRAWAL_PREFIX = `${TYPE_PREFIX}withdrawal:`;
@@ -23,8 +33,9 @@ const NOTICES_MAX = 16;
 const KEPT_MAX = 4096;
 /** The role of the terms under which the rules find an attestation. They tell a model from its fine-tunes. */
 const STORE_KEY_ROLE = 8;
+const WORKS = ["model", "dataset", "training-run"].map((name) => `${TYPE_PREFIX}${name}:v1`);
 /** These types say what a work is or was made from. None of them approves, withdraws or disowns anything. */
-const DESCRIPTIONS = ["model", "dataset", "training-run"].map((name) => `${TYPE_PREFIX}${name}:v1`);
+const DESCRIPTIONS = [...WORKS, `${TYPE_PREFIX}training-segment:v1`];
 
 export class WithheldEntries implements MetStubs {
   readonly #log: Log;
@@ -60,20 +71,28 @@ export class WithheldEntries implements MetStubs {
     return leaf && this.#entries.get(index, () => this.#explain(leaf));
   }
 
-  /** Return the stubs at these log indices that may match a question, and remember them. */
-  async meet(indices: readonly number[], question: Question): Promise<WithheldHit[]> {
+  /** Return the stand-ins at these log indices that match a question, and the other stubs that may. Remember the latter. */
+  async meet(
+    indices: readonly number[],
+    question: Question,
+  ): Promise<{ standIns: CreditedEntry[]; hits: WithheldHit[] }> {
     const member = question.wanted.find(({ roles }) => roles.includes("author"))?.value;
+    const standIns: CreditedEntry[] = [];
     const hits: WithheldHit[] = [];
     for (const entry of await Promise.all(indices.map((index) => this.at(index)))) {
       if (!entry || (member !== undefined && member !== entry.author.name)) continue;
       if (entry.isExplained && !mayMatch(entry, question)) continue;
+      if (entry.standIn) {
+        if (matches(entry.standIn, question)) standIns.push(entry.standIn);
+        continue;
+      }
       // Admissions and key sets decide whose an envelope is, which no later search can see.
       const isCrediting = entry.stub.type === ADMISSION_TYPE || entry.stub.type === KEY_SET_TYPE;
       if (!entry.isExplained || isCrediting) this.#obstacles.set(entry.index, entry);
       hits.push({ entry, isRelative: entry.isExplained && isRelative(entry, question) });
     }
     this.remember(hits);
-    return hits;
+    return { standIns, hits };
   }
 
   /** The f + 1 validators must all be validators when the last of them logs its notice (WH3). */
@@ -92,7 +111,27 @@ export class WithheldEntries implements MetStubs {
       isExplained ||= validators.filter(({ name }) => vouching.has(name)).length > validators.length - quorum;
     }
     const { type, envelope } = leaf.stub;
-    return { ...leaf, notices, isExplained, type: !isExplained ? null : envelope ? envelope.type : type };
+    if (!isExplained) return { ...leaf, notices, isExplained, type: null, standIn: null };
+    const standIn = await this.#findStandIn(leaf);
+    return { ...leaf, notices, isExplained, type: envelope ? envelope.type : type, standIn };
+  }
+
+  /** Return the stand-in that the same member's first later restatement gives; null if none is found (WH6). */
+  async #findStandIn(leaf: WithheldLeaf): Promise<CreditedEntry | null> {
+    const { index, author, stub } = leaf;
+    const { genesis } = this.#log;
+    if (stub.structure === null || stub.type === null) return null;
+    const wanted: QueryTerm[] = [{ roles: ["author"], value: author.name }];
+    if (stub.digests[0]) wanted.push({ roles: ["subject"], value: toHex(stub.digests[0][1]) });
+    const where = (statement: Statement) => isRestatement(stub, statement, genesis);
+    try {
+      const [first] = (await this.#select({ wanted, type: stub.type, where }, { most: 1, after: index })).entries;
+      return first ? makeStandIn(leaf, first, genesis) : null;
+    } catch (error) {
+      // Every search of this entry bundle would otherwise fail, although few depend on the stub.
+      if (asRefusal(error).reason !== "limit") throw error;
+      return null;
+    }
   }
 
   /** Return the notices in log order. If there are many, each member's are read apart, so that none hides another's. */
@@ -106,6 +145,16 @@ export class WithheldEntries implements MetStubs {
     const found = await Promise.all([...members].map((value) => find({ roles: ["author"], value })));
     return found.flatMap(({ entries }) => entries).sort((one, other) => one.index - other.index);
   }
+}
+
+/** Return whether a withheld entry is known to describe a work, so that it cannot lift a flag (WH5). */
+export function isDescription({ type }: WithheldEntry): boolean {
+  return DESCRIPTIONS.includes(type ?? "");
+}
+
+function matches({ author, statement }: Entry, question: Question): boolean {
+  if (!statement || !matchesQuestion(termsOfStatement(author.name, statement), question)) return false;
+  return question.where?.(statement) ?? true;
 }
 
 /** Return whether all that a notice says about its entry is what the stub says (WH2). */
@@ -157,5 +206,5 @@ function mayHaveTerm({ stub: { terms } }: WithheldEntry, { roles, value }: Query
 function isRelative(entry: WithheldEntry, { wanted }: Question): boolean {
   const own = [ROLES.indexOf("subject"), ROLES.indexOf("id"), STORE_KEY_ROLE];
   const isOwn = (term: QueryTerm) => isDigest(term) && mayHaveTerm(entry, term, own);
-  return DESCRIPTIONS.includes(entry.type ?? "") && wanted.some(isDigest) && !wanted.some(isOwn);
+  return WORKS.includes(entry.type ?? "") && wanted.some(isDigest) && !wanted.some(isOwn);
 }

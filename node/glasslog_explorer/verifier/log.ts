@@ -275,7 +275,10 @@ export class Log {
   async withheld(index: number): Promise<WithheldLeaf | null> {
     const leaf = await this.#served.tree.leaf(index);
     const stub = readStub(leaf);
-    return stub && { index, author: (await this.#block(index)).author.member, leaf, stub };
+    if (!stub) return null;
+    const { header, author, epoch } = await this.#block(index);
+    const number = header.first + (index - (header.index - header.count));
+    return { index, author: author.member, number, independence: epoch.independence, leaf, stub };
   }
 
   /** Return an entry after verifying its author's signature (L6); null for any other kind of leaf. */

@@ -31,21 +31,30 @@ export function readStub(leaf: Uint8Array): Stub | null {
 
 function readDescription(fields: Fields): Omit<Stub, "leafHash" | "length"> {
   const [id, type] = [fields.hash("id"), readType(fields)];
-  fields.optional(() => fields.hash("structure"));
+  const structure = fields.optional(() => fields.hash("structure"));
   const digests = fields.list("digests", DIGESTS_MAX, (list) =>
     list.array("digest", (pair): [string, Uint8Array] => [pair.text("algorithm", 32), pair.bytes("value", 64)]),
   );
   const terms = fields.optional(() => fields.bytes("terms", TERMS_MAX * TERM_BYTES));
-  return { id, type, digests, terms, envelope: fields.optional(() => fields.array("envelope", readEnvelope)) };
+  return {
+    id,
+    type,
+    structure,
+    digests,
+    terms,
+    envelope: fields.optional(() => fields.array("envelope", readEnvelope)),
+  };
 }
 
 function readEnvelope(fields: Fields): Stub["envelope"] {
-  const publisher = fields.hash("publisher");
-  fields.hash("key");
-  fields.uint("seq");
-  fields.hash("name-hash");
-  fields.hash("id");
-  return { publisher, type: readType(fields) };
+  return {
+    publisher: fields.hash("publisher"),
+    key: fields.hash("key"),
+    seq: fields.uint("seq"),
+    nameHash: fields.hash("name-hash"),
+    id: fields.hash("id"),
+    type: readType(fields),
+  };
 }
 
 function readType(fields: Fields): string | null {

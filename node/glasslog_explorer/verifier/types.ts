@@ -61,16 +61,28 @@ export interface Stub {
   length: number;
   id: Uint8Array;
   type: string | null;
+  /** The digest that a restatement must match (WH6); null if there can be none. */
+  structure: Uint8Array | null;
   digests: [algorithm: string, digest: Uint8Array][];
   terms: Uint8Array | null;
-  /** For a publisher's envelope: its publisher's ID, and the type of the attestation in it. */
-  envelope: { publisher: Uint8Array; type: string | null } | null;
+  /** For a publisher's envelope: what the acceptance rule needs, and the ID and type of the attestation in it. */
+  envelope: {
+    publisher: Uint8Array;
+    key: Uint8Array;
+    seq: number;
+    nameHash: Uint8Array;
+    id: Uint8Array;
+    type: string | null;
+  } | null;
 }
 
 /** A stub in the place of an entry that `author` signed. Nothing in `stub` but its leaf hash is proven (WH1). */
 export interface WithheldLeaf {
   index: number;
   author: Member;
+  /** The entry's number among its author's, and the label of the epoch that logged it. */
+  number: number;
+  independence: Independence;
   leaf: Uint8Array;
   stub: Stub;
 }

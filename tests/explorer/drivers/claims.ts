@@ -16,11 +16,13 @@ import { describePinStatus } from "../../../node/glasslog_explorer/claims/status
 import { describeStages } from "../../../node/glasslog_explorer/claims/training.ts";
 import { describeFinding, describeGradeBasis } from "../../../node/glasslog_explorer/claims/finding-text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
+import { digestStructure } from "../../../node/glasslog_explorer/search/restatements.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { type SentenceValue, Language } from "../../../node/glasslog_explorer/sentences.ts";
 import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
 import { decode } from "../../../node/glasslog_explorer/verifier/cbor.ts";
 import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
+import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
 import type { ValueMap } from "../../../node/glasslog_explorer/verifier/types.ts";
 import { folderSource } from "./folder.ts";
 
@@ -39,6 +41,8 @@ interface Request {
   /** Predicates as CBOR in hexadecimal. */
   read?: [Kind, string][];
   grade?: string[];
+  /** Statements as CBOR in hexadecimal. */
+  structure?: string[];
   /** Findings to describe in another language: its tag, and the predicate. */
   translate?: [string, string][];
 }
@@ -215,6 +219,7 @@ console.log(
     logs: await Promise.all((request.logs ?? []).map(answer)),
     read: request.read?.map(([kind, cbor]) => read(kind, cbor) !== null),
     grade: request.grade?.map(grade),
+    structure: request.structure?.map((cbor) => show(digestStructure(readStatement(fromHex(cbor))))),
     translate: request.translate?.map(translate),
   }),
 );

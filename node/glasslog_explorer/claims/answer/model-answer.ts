@@ -65,7 +65,8 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
     reasons.push(...withheld);
   } else if (facts.isPartlyRead) reasons.push(makeItem([say("answer.why.unread")]));
   else if (model.author === undefined) reasons.push(makeItem([say("answer.why.unclaimed")]));
-  const state = decideState(flags, { ...facts, isPartlyRead: facts.isPartlyRead || withheld.length > 0 });
+  const isPartlyRead = facts.isPartlyRead || withheld.length > 0;
+  const state = claims.mayLiftFlags ? "unknown" : decideState(flags, { ...facts, isPartlyRead });
   if (state === "unknown" && facts.tooOld) reasons.push(makeItem([facts.tooOld]));
 
   const rows: [RowKey, AnswerItem[]][] = [
