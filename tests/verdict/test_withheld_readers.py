@@ -10,8 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from explorer.indexed_logs import bundles_of
-from glasslog.claims.index.stub_description import make_stub
+from glasslog.claims.index.stub_description import is_restatement, make_stub
 from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.ledger.stub import read_stub
 from glasslog.trust.policy import write_addresses
 from glasslog.withholding.notices import make_notice
@@ -19,7 +21,9 @@ from glasslog_host.files.static_log_files import LogFolder
 from glasslog_store.bundle_files import replace_bundle
 from support.audit_ledger import LAB, OTHER_LAB, flip, make_author, make_validator
 from support.command_line import run_cli
+from support.publishers import FakePublisher
 from support.web_server import serve_folder
+from system.withholding.rig import attest_dataset
 from verdict import record
 from verdict.downloads import get_download
 from verdict.generator import GeneratedLog
@@ -113,6 +117,17 @@ def test_a_stub_has_no_text_of_the_author_and_any_damage_to_it_shows():
         assert read_stub(encoded[:position]) is None
 
     check()
+
+
+def test_only_the_same_publisher_can_restate_an_envelope():
+    genesis_hash = bytes(32)
+    own, other = (FakePublisher(f"{label}@{LAB}", genesis_hash) for label in ("own", "other"))
+    stub = make_stub(number_entry(LAB, 0, encode_statement(own.envelope(attest_dataset("data", NAME)))), genesis_hash)
+    restated = attest_dataset("data", "other words")
+    assert is_restatement(stub, own.envelope(restated), genesis_hash)
+    assert not is_restatement(stub, other.envelope(restated), genesis_hash)
+    assert not is_restatement(stub, other.envelope(restated, name=f"own@{LAB}"), genesis_hash)
+    assert not is_restatement(stub, own.envelope(attest_dataset("renamed", NAME)), genesis_hash)
 
 
 def test_a_withheld_ancestor_leaves_no_verdict_unless_the_model_is_refused_anyway(scene):

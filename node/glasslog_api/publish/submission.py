@@ -149,6 +149,7 @@ class LogSession:
         self._own: OwnEntries | None = OwnEntries(self.name, None)
         self._last_lookup: Lookup | None = None
         self.skipped: set[int] | None = None  # if it is set, damaged entries are added to it, and stop no search
+        self.skipped_stubs: set[int] | None = None  # the same for withheld entries
 
     @property
     def own(self) -> OwnEntries:
@@ -357,6 +358,7 @@ class LogSession:
     def _search(self, opening: AbstractContextManager[Lookup]) -> None:
         self._close()
         lookup = self._last_lookup = self._opened.enter_context(opening)
+        lookup.withheld.skipped = self.skipped_stubs
         self._own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
 
 

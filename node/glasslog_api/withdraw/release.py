@@ -61,10 +61,11 @@ REASONS: tuple[str, ...] = get_args(WithdrawalReason)
 _VERSIONS_LISTED = 10
 
 _AFTER_RESTORE = "; if a restore of the log lost your entries as a publisher, get a new signing key first"
-_DAMAGED_TARGET_STEP = (
+_UNREAD_TARGET_STEP = (
     "take its id from a proof, the output of publish or any copy of the log, and run glasslog attest withdrawal "
-    "--target ID --reason REASON --since DAY --wait; then follow specs/guides/runbooks/damaged-disk.md"
+    "--target ID --reason REASON --since DAY --wait"
 )
+_REPAIR_STEP = "; then follow specs/guides/runbooks/damaged-disk.md"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -219,8 +220,9 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         session = open_session(stack, target, token_file, log, policy, timeout)
         if session.publisher is None:  # a sponsor is not a publisher's own node, and could hide entries in this way
             session.skipped = set()
+        session.skipped_stubs = set()  # an order about one entry must never keep an author from withdrawing
         session.open()
-        plan = _plan_despite_damage(session, os.fspath(release), request)
+        plan = _plan_despite_gaps(session, os.fspath(release), request)
         result = plan.result
         if not result.is_new:
             return _repeat(session, result, dry_run=dry_run)
@@ -260,26 +262,32 @@ def _is_released(own: OwnEntries, text: str) -> bool:
     return version is not None and bool(list_version(own.claims, name, version))
 
 
-def _plan_despite_damage(session: LogSession, text: str, request: _Request) -> _Plan:
-    """Return the withdrawal of what an argument means, as far as the intact entries of the log show it."""
+def _plan_despite_gaps(session: LogSession, text: str, request: _Request) -> _Plan:
+    """Return the withdrawal of what an argument means, as far as the readable entries of the log show it."""
     try:
         plan = _plan_logged_or_waiting(session, text, request)
     except OperatingError as error:
-        if session.skipped and error.code == "WITHDRAW-02":
-            caveat = f"unless that is among {_describe_damage(session.skipped)}"
-            error.reword(lambda fact: f"{fact}, {caveat}", lambda _step: _DAMAGED_TARGET_STEP)
+        if (gaps := _describe_gaps(session)) and error.code == "WITHDRAW-02":
+            step = _UNREAD_TARGET_STEP + (_REPAIR_STEP if session.skipped else "")
+            error.reword(lambda fact: f"{fact}, unless that is among {gaps}", lambda _step: step)
         raise
-    if not session.skipped:
+    if not (gaps := _describe_gaps(session)):
         return plan
+    when = "once the log is repaired" if session.skipped else "with a complete copy of the log as --log"
     logging.getLogger().warning(
-        "warning: the withdrawal cannot take account of %s. Run the same command again once the log is repaired",
-        _describe_damage(session.skipped),
+        "warning: the withdrawal cannot take account of %s. Run the same command again %s", gaps, when
     )
     return replace(plan, result=replace(plan.result, has_all_dependents=False))
 
 
-def _describe_damage(skipped: set[int]) -> str:
-    return f"the log's damaged entries ({len(skipped):,}, from log index {min(skipped)})"
+def _describe_gaps(session: LogSession) -> str:
+    """Name the entries that the searches have skipped; empty if there are none."""
+    gaps = {"damaged": session.skipped, "withheld": session.skipped_stubs}
+    return " and ".join(
+        f"the log's {kind} entries ({len(indices):,}, from log index {min(indices)})"
+        for kind, indices in gaps.items()
+        if indices
+    )
 
 
 def _plan_logged_or_waiting(session: LogSession, text: str, request: _Request) -> _Plan:

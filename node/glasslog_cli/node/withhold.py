@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
@@ -62,6 +63,9 @@ def _describe(target: Target, *, lift: bool) -> Iterator[str]:
         return
     yield f"This node will erase {target.title}, and log a public notice."
     yield "Verdicts that depend on it need another copy of the log, until its author logs it again without the text."
+    if target.stub.type in (ADMISSION_TYPE, KEY_SET_TYPE):
+        yield "Nobody can log this entry again. Audits of this copy will then give no verdict on any model."
+        yield "If you sponsor this publisher, you can then neither relay for it nor suspend it, so suspend it first."
     if target.is_only_copy:
         yield "No other member has this entry. Only a backup or a mirror can bring it back."
 

@@ -64,6 +64,8 @@ def carry_out(config: Path, index: int, reference: str, confirm: Callable[[Targe
             last, order = _find_last_notice(store, settings.name, index), store.orders.read().get(index)
             if lift and last is None and order is None:
                 refuse("WITHHOLD-02", f"this node has never withheld entry {index}", "check the index")
+            if not lift:
+                _refuse_needed_notice(store, settings.name, index)
             if (target.statement is None) == lift:
                 check_replaceable(store, [index])
         # An order outlasts its notice, if that was lost in a restore or is withheld itself.
@@ -83,6 +85,17 @@ def _require_author(store: Store, name: str) -> None:
     if member is None or member.author_key is None:
         fact = f"{name} is not an author of this log, so it cannot log a notice"
         refuse("WITHHOLD-02", fact, "ask the consortium to make it an author first")
+
+
+def _refuse_needed_notice(store: Store, name: str, index: int) -> None:
+    """Keep the notices on which this node's orders and stubs rest. Without them, no reader would trust its copy."""
+    notice = read_notice(index, store.entry(index) or b"")
+    if notice is None:
+        return
+    order = store.orders.read().get(notice.says.index)
+    if notice.author == name or (order is not None and notice.describes(notice.says.index, order.stub)):
+        fact = f"entry {index} is a notice about entry {notice.says.index}, and this node's copy of the log needs it"
+        refuse("WITHHOLD-02", fact, f"if the order concerns that entry, give the index {notice.says.index}")
 
 
 def _encode_notice(action: Action, index: int, stub: Stub, reference: str) -> bytes:

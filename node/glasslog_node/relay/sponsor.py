@@ -14,7 +14,7 @@ from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.publishers import Admission, Quota
-from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet, make_admission, sponsor_of
+from glasslog.publishers.statements import ADMISSION_TYPE, ParsedAdmission, VerifiedKeySet, make_admission, sponsor_of
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.relay.checks import RelayChecks, RelayRequest, apply_all, refusal
 from glasslog_node.relay.state import Item, View, fold_label
@@ -119,7 +119,11 @@ class Sponsor:
             earlier, record = view.admission(name), view.registry.name(name)
             if earlier is None or record is None:
                 step = "check the name; a new one needs `glasslog publisher admit` with the publisher's request"
-                raise RequestError("RELAY-06", f"{self._state.sponsor} has not admitted {name}", step, status=404)
+                fact = f"{self._state.sponsor} has not admitted {name}"
+                if any(order.stub.type == ADMISSION_TYPE for order in self._state.store.orders.read().values()):
+                    fact += ", unless it withholds that admission"
+                    step += ", and a withheld one needs `glasslog node withhold --lift`"
+                raise RequestError("RELAY-06", fact, step, status=404)
             return ParsedAdmission(name, record.publisher, edit(earlier)), []
 
         return await self._log_admission(None, plan)

@@ -28,13 +28,17 @@ _SUBJECT = frozenset([Role.SUBJECT])
 
 
 class WithheldEntries:
-    """The stubs of one checkpoint. ``find`` is a search that passes over all stubs."""
+    """The stubs of one checkpoint. ``find`` is a search that passes over all stubs.
+
+    If ``skipped`` is set, a stub stops no search, and is added to that. Only the plan of a withdrawal may rest on this.
+    """
 
     def __init__(self, log: ProvedLog, find: Callable[[Query], Iterator[Entry]]) -> None:
         self._log = log
         self._find = find
         self._entries: dict[int, WithheldEntry] = {}
         self._stand_ins: dict[int, Entry] = {}
+        self.skipped: set[int] | None = None
         self._passes_all_but: Collection[bytes] | None = None
 
     def meet(self, bundle: int, query: Query) -> list[Entry]:
@@ -74,7 +78,9 @@ class WithheldEntries:
 
     def refuse(self, entry: WithheldEntry) -> None:
         """Raise OperatingError LOOKUP-05 for a stub on which an answer may depend."""
-        if not self._is_passed(entry):
+        if self.skipped is not None:
+            self.skipped.add(entry.index)
+        elif not self._is_passed(entry):
             refuse(WITHHELD_CODE, entry.obstacle)
 
     @contextmanager
@@ -118,9 +124,10 @@ class WithheldEntries:
         stub = entry.stub
         if stub.structure is None or stub.type is None:
             return None
+        genesis_hash = self._log.epochs[0].members.genesis_hash
         digests = frozenset(digest for _, digest in stub.digests[:1])
         for found in self._find(Query(digests, _SUBJECT, types=frozenset([stub.type]), author=entry.author)):
-            if found.index > entry.index and is_restatement(stub, found.statement):
+            if found.index > entry.index and is_restatement(stub, found.statement, genesis_hash):
                 leaf = make_stand_in(entry, found.statement)
                 return Entry(entry.index, entry.author, stub.id, found.statement, leaf, stub=stub)
         return None

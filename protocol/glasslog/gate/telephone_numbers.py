@@ -24,6 +24,7 @@ _DASHES = re.compile("[\u2010-\u2015\u2212\u30fc]")
 _DIGITS = r"\d(?:[ ()./-]{0,3}\d){6,19}+(?![a-z%]|[,:]\d| (?:tokens|bytes|steps|samples|examples|rows|records|param))"
 # A plus sign inside a word belongs to a version, a time, an exponent or base64. JSON writes a line break as `\n`.
 _INTERNATIONAL = rf"\+(?:(?<![a-z0-9+/]\+)|(?<=\\n\+)){_DIGITS}"
+_NORTH_AMERICAN = r"\([2-9]\d\d\) [2-9]\d\d-\d{4}(?![\w-])"  # no other number is written in this way
 # Unlike a count, a national number has a trunk prefix, an area code in parentheses, or a last group of four digits.
 _NATIONAL_START = r"\+ |00?[1-9]|(?:[18] ?)?\(\d{2,3}\)|\(0\d|(?:1[ .-])?\d{3}[ .-]\d{3,4}[ .-]\d{4}"
 _LABELLED = rf"({_LABEL})[\s.:=*#\"']{{0,6}}(?:(?:is|at|on) )?(?={_NATIONAL_START})((?:\+ |\()?{_DIGITS})"
@@ -51,6 +52,8 @@ def list_candidates(text: str, *, is_labelled: bool = False) -> list[str]:
         text = _DASHES.sub("-", normalize("NFKC", text))  # also converts full-width digits and no-break spaces
     text = text.lower()
     candidates: list[str] = _compile(_INTERNATIONAL).findall(text) if "+" in text else []
+    if ") " in text:
+        candidates += _compile(_NORTH_AMERICAN).findall(text)
     if text.isascii() and _ASCII_STEMS.search(text) is None:
         return candidates
     for match in _compile(_LABELLED).finditer(text):

@@ -43,6 +43,7 @@ NUMBERS: list[Any] = [
     '<a href="tel:+442079460958">call</a>',
     '{"note": "Jane\\n+1 202 555 0143"}',
     "Phone: (202) 555-0143",
+    "Jane, (202) 555-0143",
     "phone number is 202-555-0143.",
     "call me at 1-202-555-0143",
     "**Phone:** 202.555.0143",

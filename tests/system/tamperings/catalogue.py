@@ -16,6 +16,7 @@ from system.tamperings.published import PUBLISHED
 from system.tamperings.replicas import REPLICAS
 from system.tamperings.row import Original, Tampering
 from system.tamperings.seals import SEALS
+from system.tamperings.stubs import STUBS
 from system.tamperings.trainings import TRAININGS
 
 ORIGINALS: tuple[Original[Any], ...] = (
@@ -25,6 +26,7 @@ ORIGINALS: tuple[Original[Any], ...] = (
     *FORGERIES,
     *CLOCKS,
     *FORKS,
+    *STUBS,
     *HISTORIES,
     *SHOWN,
     *SEALS,

@@ -15,6 +15,7 @@ from glasslog_node.config import load_config
 from glasslog_store import Store
 from node.relay_world import note
 from support.long_log import serve_folder
+from support.published_models import save_model
 from support.publishers import FakePublisher
 from support.single_operator import init_log
 from support.waiting import PATIENCE, wait_until
@@ -78,16 +79,20 @@ def test_a_sponsor_relays_the_next_envelope_after_a_withheld_one(tmp_path):
 
 
 def test_a_node_runs_on_without_any_attestation_that_it_had(tmp_path):
-    """WH10: also its own declarations, an admission and a notice."""
+    """WH10: also its own declarations and an admission, but not a notice that it needs (WH2)."""
     log = init_log(tmp_path)
     with run_services(log):
         log.admit_publisher("alice")
         log.run(*rig.make_command(log.config, submit(log, "first")))
         earlier = list_attestations(log)
-        assert len(earlier) >= 3
+        assert "WITHHOLD-02" in log.run(*rig.make_command(log.config, max(earlier)), status=2)
+        del earlier[max(earlier)]
+        assert len(earlier) >= 2
         for index in earlier:
             log.run(*rig.make_command(log.config, index))
         assert earlier.keys().isdisjoint(list_attestations(log))
+        refused = log.run("publisher", "suspend", "alice", "--node", log.config, status=2)
+        assert "unless it withholds that admission" in refused
     submit(log, "later")
     with log.start("node", "check", "--scrub", "--node", log.config) as check:  # its status also depends on NTP
         assert "no damage" in check.stdout.read()
@@ -118,3 +123,25 @@ def test_an_order_outlasts_a_restore_that_loses_its_notice_and_can_be_lifted(tmp
         (log.folder / "copies").write_text(f"rescue {rescue.url}\n")
         log.run(*rig.make_command(log.config, index, "--lift"))
     assert find_in_files([word.encode()], data)
+
+
+def test_an_author_can_withdraw_whatever_is_withheld(tmp_path):
+    """WH5."""
+    log = init_log(tmp_path)
+    for name, *options in (("base",), ("tuned", "--base", "base"), ("other",)):
+        save_model(tmp_path / name, name)
+        log.run("publish", name, "--name", f"{name}@1", "--license", "MIT", *options)
+
+    def withhold_newest(kind, position):
+        entries = log.run_json("log", "list", "--type", kind)["entries"]
+        log.run(*rig.make_command(log.config, entries[position]["index"]))
+
+    withhold_newest("model", 1)
+    withhold_newest("release", 0)
+    said = log.run("withdraw", "base@1", "--reason", "safety", "--yes")
+    assert "cannot take account of the log's withheld entries" in said
+    assert "reason: safety" in log.run("verify", "base", "--publisher", log.name, status=1)
+    for title in ("tuned@1", "other@1"):  # the name is in the model's attestation, and the version in the release
+        said = log.run("withdraw", title, "--reason", "safety", "--yes", status=2)
+        assert "unless that is among the log's withheld entries" in said
+        assert "glasslog attest withdrawal" in said

@@ -99,11 +99,12 @@ class PreparedLog:
             path.write_text("".join(lines), "utf-8")
             write_private(path.with_name("token"), f"{secrets.token_hex(32)}\n".encode())
             if index not in empty:
-                self._copy_store(store, genesis.hash, is_author=member.name == AUTHOR)
+                self.copy_store(store, genesis.hash, is_author=member.name == AUTHOR)
             nodes.append(TestnetNode(member.name, member.role, member.jurisdiction, path, load_config(path)))
         return Testnet(folder, genesis, tuple(nodes))
 
-    def _copy_store(self, target: Path, genesis_hash: bytes, *, is_author: bool) -> None:
+    def copy_store(self, target: Path, genesis_hash: bytes, *, is_author: bool) -> None:
+        """Give a node a copy of the log as its store."""
         command = ["cp", "--archive", "--sparse=auto", "--reflink=auto", str(self.folder / "store"), str(target)]
         if (done := subprocess.run(command, capture_output=True, text=True, check=False)).returncode:  # noqa: S603 - fixed words
             raise OperatingError("BENCH-03", done.stderr.strip(), "free disk space, or set TMPDIR to a larger disk")

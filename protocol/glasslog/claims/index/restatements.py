@@ -26,9 +26,10 @@ def _restate(claims: Claims, entry: WithheldEntry) -> bool:
     credit = claims.registry.withheld_credit(entry.index)
     if stub.envelope is not None and credit is None:
         return True  # it was rejected, and counts for nothing in any copy
+    genesis_hash = claims.epoch_history[0].members.genesis_hash
     for index in store.about(stub.digests[0], entry.type) if stub.digests else store.every(entry.type):
         author, _, statement = read_entry(store.leaf(index))
-        if index > entry.index and author == entry.author and is_restatement(stub, statement):
+        if index > entry.index and author == entry.author and is_restatement(stub, statement, genesis_hash):
             reader = ClaimsReader()
             reader.take_entry(entry.index, make_stand_in(entry, statement), credit, ids=entry.ids)
             claims.add(reader.batch)

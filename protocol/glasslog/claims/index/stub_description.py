@@ -148,12 +148,16 @@ def _drop_free_text(value: Value) -> Value:
     return {name: _drop_free_text(item) for name, item in kept.items()}
 
 
-def is_restatement(stub: Stub, statement: Statement) -> bool:
+def is_restatement(stub: Stub, statement: Statement, genesis_hash: bytes) -> bool:
     """Return whether a logged statement differs from a withheld one in free text alone."""
     if stub.structure is None or statement["predicateType"] != stub.type:
         return False
     if statement["predicateType"] == ENVELOPE_TYPE:
-        if _read_predicate(statement) is None:
+        # Otherwise any publisher of the same sponsor could put its own words into this one's attestation.
+        withheld, later = stub.envelope, _describe_envelope(statement, genesis_hash)
+        if withheld is None or later is None or later.name_hash != withheld.name_hash:
+            return False
+        if later.publisher != withheld.publisher:
             return False
         statement = unwrap(statement)
     return digest_structure(statement) == stub.structure
