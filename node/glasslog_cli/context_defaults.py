@@ -133,6 +133,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node restore": {"copy": _CHANGES, "config": _CHANGES, "policy": "the default is the node's own genesis"},
     "node init": dict.fromkeys(("log", "policy"), "a new node's network is always named"),
     "node archive": {"config": _CHANGES},
+    "node withhold": {"config": _CHANGES},
     "log submit": {
         "node_location": Default("node", _find_node, unless=("show_public",)),
         "token_file": Default("token_file", _find_submit_token, unless=("show_public",)),

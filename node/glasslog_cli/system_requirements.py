@@ -25,6 +25,7 @@ NEED_LINUX_OR_MACOS = (
     "node archive",
     "node backup",
     "node check",
+    "node withhold",
     "node serve-public",
 )
 

@@ -18,6 +18,7 @@ from support.waiting import PATIENCE
 STATED_ELSEWHERE = {
     "search-index": "a validator states the index that it made",
     "pin": "glasslog pin writes it",
+    "withholding": "glasslog node withhold writes it",
     "disclosure": "glasslog vault disclose writes it",
     "receipt-key": "glasslog node keys receipt writes it",
     "import-record": "glasslog attest import writes it",

@@ -93,11 +93,12 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
                     await trio.sleep(0.05)
                     try:
                         answer = await client.get("/ready")
+                        metrics = await client.get("/metrics")
                     except httpx2.TransportError:
-                        continue  # it is starting
+                        continue  # it is starting, or entering the founders' epoch
                     if answer.status_code == status and fact in answer.text:
                         break
-            assert f"glasslog_ready {float(status == 200)}" in (await client.get("/metrics")).text
+            assert f"glasslog_ready {float(status == 200)}" in metrics.text
         said = await fleet.status(node)
         assert said is not None
         hindering = [f"{one['code']} {one['fact']}" for one in said["causes"] if one["blocks"]]

@@ -23,6 +23,7 @@ from glasslog_cli.options import Against, EvidenceOut, JsonFlag, LogOption, Poli
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
 from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
+lazy from glasslog.ledger.timestamps import format_timestamp
 
 if TYPE_CHECKING:
     from glasslog.audit import Report

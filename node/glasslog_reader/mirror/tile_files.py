@@ -123,9 +123,8 @@ class MirrorTiles:
             stored = split_entries(self._read_bundle(number, hashes) or served)
             pairs = enumerate(zip(split_entries(served), stored, strict=True), number * TILE_WIDTH)
             leaves = [theirs if at in noticed or ours.startswith(STUB_START) else ours for at, (theirs, ours) in pairs]
-            replace_bundle(
-                self._folder, number, leaves
-            )  # even if it is unchanged, because earlier partial ones may differ
+            # Even if it is unchanged, because earlier partial ones may differ.
+            replace_bundle(self._folder, number, leaves)
 
     def delete_superseded(self, kept: Iterable[TilePath]) -> None:
         """Delete the partial files whose full file exists, except ``kept``, and temporary files that a crash left.
