@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.ledger.independence import name_jurisdiction
-from glasslog.ledger.timestamps import format_timestamp
 from glasslog.text.plurals import count_of
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_cli.options import Against, EvidenceOut, JsonFlag, LogOption, PolicyOption, Trust
@@ -307,7 +306,6 @@ def _newest(report: Report) -> str:
 
 
 def _published(report: Report) -> str:
-    from glasslog.ledger.timestamps import format_timestamp
 
     if report.published_root is None:
         return "no valid checkpoint matches the leaves that were read"
