@@ -49,6 +49,7 @@ from glasslog.predicates.release import Source
 from glasslog.predicates.usage_terms_and_reports import Constraint
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.withholding import Withholding
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement
 from support.claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject
@@ -439,6 +440,6 @@ def test_any_statements_are_judged(said: list[tuple[Predicate, list[Subject], st
     statements = [(author, one.statement(*about)) for one, about, author in said]
     story.steps = {str(at): Step(author, partial(say, statement)) for at, (author, statement) in enumerate(statements)}
     judgement = story.tell()
-    uncounted = (ValidatorRules, SearchIndex, Admission, KeySet, Envelope)
+    uncounted = (ValidatorRules, SearchIndex, Withholding, Admission, KeySet, Envelope)
     assert len(judgement.claims) == sum(not isinstance(one, uncounted) for one, _, _ in said)
     json.dumps(judgement.to_value())
