@@ -407,7 +407,8 @@ class Lookup:
 
         Unlike a search, this also marks a rejected admission or key set.
         """
-        leaf, entry = self.leaf(index), None
+        leaf = self.leaf(index)
+        entry = None
         if leaf.startswith(STUB_START):
             entry = self.withheld.read(index)
         elif leaf.startswith(STATEMENT_START):

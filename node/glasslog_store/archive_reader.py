@@ -117,7 +117,8 @@ class Archive:
 
 def locate_tile(folder: Path, index: int) -> Path:
     """Return the file of an archived entry tile, which has another path if it has stubs (WH8)."""
-    path, with_stubs = folder / entries_path(index), folder / entries_path(index, has_stubs=True)
+    path = folder / entries_path(index)
+    with_stubs = folder / entries_path(index, has_stubs=True)
     return with_stubs if not os.path.lexists(path) and os.path.lexists(with_stubs) else path
 
 

@@ -47,7 +47,8 @@ def _list_outdated(folder: LogFolder, index: int, leaves: Sequence[bytes]) -> li
     for width in range(1, len(leaves) + 1):
         present = set(filter(folder.measure, _list_names(index, width)))
         if present or width == len(leaves):
-            name, bundle = name_bundle_file(index, leaves[:width]), join_entries(leaves[:width])
+            name = name_bundle_file(index, leaves[:width])
+            bundle = join_entries(leaves[:width])
             if present != {name} or folder.read(name, len(bundle)) != bundle:
                 widths.append(width)
     return widths

@@ -65,7 +65,8 @@ def replace_leaves(store: Store, leaves: Mapping[int, bytes]) -> None:
     Raises:
         StoreError: STORE-nn, ARCHIVE-nn or MIRROR-nn.
     """
-    data, staging = store.environment.path, store.environment.path / STAGING
+    data = store.environment.path
+    staging = store.environment.path / STAGING
     for name in _UNFINISHED:
         shutil.rmtree(data / name, ignore_errors=True)
     store.rewrite_journal()  # it has the node's own entries until its next snapshot

@@ -77,7 +77,8 @@ class PublishedLog:
             return None
         if path.level is not None:
             return self._store.tile(path.level, path.index, path.width)
-        bundle, start = self._store.entry_bundle(path.index, path.width), path.index * TILE_WIDTH
+        bundle = self._store.entry_bundle(path.index, path.width)
+        start = path.index * TILE_WIDTH
         leaves = self._orders.apply(start, split_entries(bundle or b""))
         if not (stubs := find_stubs(leaves, start)):
             return None if path.has_stubs else bundle

@@ -75,7 +75,9 @@ def _decode(data: bytes) -> dict[int, Order]:
         rows = ArrayReader.parse(data, "orders", size_max=_FILE_BYTES_MAX, domain=_FORMAT).array("orders")
         while rows.left:
             row = rows.array("order")
-            index, notice, stub = row.uint("index"), row.uint("notice"), read_stub(row.bytes("stub"))
+            index = row.uint("index")
+            notice = row.uint("notice")
+            stub = read_stub(row.bytes("stub"))
             if stub is not None:
                 orders[index] = Order(stub, notice)
     except DecodeError:

@@ -61,7 +61,8 @@ def carry_out(config: Path, index: int, reference: str, confirm: Callable[[Targe
         with followed.read() as store:
             _require_author(store, settings.name)
             target = _read_target(store, index)
-            last, order = _find_last_notice(store, settings.name, index), store.orders.read().get(index)
+            last = _find_last_notice(store, settings.name, index)
+            order = store.orders.read().get(index)
             if lift and last is None and order is None:
                 refuse("WITHHOLD-02", f"this node has never withheld entry {index}", "check the index")
             if not lift:

@@ -47,7 +47,8 @@ class Erasure:
     def run(self, data: Path, genesis: Sequence[bytes]) -> None:
         """Replace the leaves. After a failure the node runs on, and still serves no withheld entry."""
         log: structlog.typing.FilteringBoundLogger = structlog.get_logger("withholding")
-        leaves, self.leaves = self.leaves, {}
+        leaves = self.leaves
+        self.leaves = {}
         try:
             rewrite_files(data, genesis, leaves)
         except StoreError as error:
@@ -55,7 +56,8 @@ class Erasure:
             self.retry_at = time.monotonic() + self._retry_seconds
             self._retry_seconds = min(2 * self._retry_seconds, _RETRY_SECONDS_MAX)
         else:
-            self.problem, self._retry_seconds = None, _RETRY_SECONDS
+            self.problem = None
+            self._retry_seconds = _RETRY_SECONDS
         if self.problem is None:
             log.info("rewrote the store", entries=sorted(leaves))
         else:

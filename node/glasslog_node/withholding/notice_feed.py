@@ -39,11 +39,13 @@ class NoticeFeed:
                 leaves = enumerate(split_entries(span.bundle), span.first_index)
                 indices += [index for index, leaf in leaves if NOTICE_MARK in leaf and index >= self._scanned]
         notices = [read_notice(index, self._store.entry(index) or b"") for index in indices]
-        self._has_indexed, self._scanned = has_index, max(size, self._scanned)
+        self._has_indexed = has_index
+        self._scanned = max(size, self._scanned)
         return [notice for notice in notices if notice is not None]
 
     def _list_indexed(self) -> list[int]:
-        indices, before = list[int](), self._indexed_end
+        indices = list[int]()
+        before = self._indexed_end
         while found := self._index.newest_by_predicate(NOTICE_TYPE, before):
             indices += found
             before = found[-1]

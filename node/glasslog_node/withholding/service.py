@@ -85,7 +85,8 @@ class WithholdingService:
             self._is_wanted.set()
 
     def _take_notice(self, notice: Notice) -> None:
-        index, action = notice.says.index, notice.says.action
+        index = notice.says.index
+        action = notice.says.action
         leaf = self._store.entry(index) or b""
         stored = read_stub(leaf)
         known = self._orders.get(index)
@@ -105,7 +106,8 @@ class WithholdingService:
 
     async def _apply_orders(self) -> None:
         """Store the orders, which stops the serving, and end the runtime if the store must be rewritten."""
-        erasure, store = self._erasure, self._store
+        erasure = self._erasure
+        store = self._store
         try:
             if store.orders.read() != self._orders:
                 await trio.to_thread.run_sync(store.orders.write, self._orders)
@@ -126,7 +128,8 @@ class WithholdingService:
                 self._log.error("an order is not carried out yet", code=error.code, fact=error.fact)
             erasure.problem = StoreError("WITHHOLD-03", error.fact)
             return
-        erasure.leaves, erasure.problem = leaves, None
+        erasure.leaves = leaves
+        erasure.problem = None
         self._runtime.over.set()
 
     async def _fetch_wanted(self) -> None:
@@ -135,7 +138,8 @@ class WithholdingService:
         while True:
             with trio.move_on_after(seconds if self._wanted else math.inf):
                 await self._is_wanted.wait()
-                self._is_wanted, seconds = trio.Event(), _FETCH_SECONDS / 2
+                self._is_wanted = trio.Event()
+                seconds = _FETCH_SECONDS / 2
             seconds = min(2 * seconds, _FETCH_SECONDS_MAX)
             for index, stub in list(self._wanted.items()):
                 with suppress(UnreadableLogError):

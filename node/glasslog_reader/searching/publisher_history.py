@@ -340,7 +340,8 @@ class _History:
         """Apply and yield the further envelopes in the entry bundles below ``end``. An interrupted call is repeated."""
         if end <= self._next_bundle:
             return
-        query, bundles = Query(skips_withheld=True).for_envelopes(self._id), range(self._next_bundle, end)
+        query = Query(skips_withheld=True).for_envelopes(self._id)
+        bundles = range(self._next_bundle, end)
         for entry in self._publishers.log.find(query, bundles, self.sponsors):
             self._apply_withheld(entry.index + 1)
             if entry.index < self._start or not self.may_count(entry):

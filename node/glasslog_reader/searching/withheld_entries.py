@@ -89,7 +89,8 @@ class WithheldEntries:
 
         Only a refusal may be concluded meanwhile (WH5).
         """
-        before, self._passes_all_but = self._passes_all_but, own
+        before = self._passes_all_but
+        self._passes_all_but = own
         try:
             yield
         finally:

@@ -247,7 +247,8 @@ def _check(
 
     votes, epochs = VoteFinder(copy), Epochs(genesis, epoch_history)
     index = check_index(read, copy.size, votes.leaves, progress)
-    declarations, faults = votes.finish(), list[Fault]()
+    declarations = votes.finish()
+    faults = list[Fault]()
     if votes.stubs and (index.uncorrected_statements or index.differing):
         # The search terms in a stub are not signed, so a different index accuses nobody.
         fact = f"the search index cannot be checked, because entry {min(votes.stubs)} is withheld"

@@ -178,9 +178,13 @@ class Claims(Listener):
         store = self.store
         self.withheld = withheld
         twin = self._view(None, None)
-        twin._whole, twin._twin = twin, self  # noqa: SLF001 - a copy of this object
-        self._twin, self._store, self._is_guarded = twin, cast("ClaimStore", GuardedStore(store, withheld)), True
-        self._cache, self._retracted_at = ResultCache(CHEAP_RESULTS_MAX), {}
+        twin._whole = twin  # noqa: SLF001 - a copy of this object
+        twin._twin = self  # noqa: SLF001 - a copy of this object
+        self._twin = twin
+        self._store = cast("ClaimStore", GuardedStore(store, withheld))
+        self._is_guarded = True
+        self._cache = ResultCache(CHEAP_RESULTS_MAX)
+        self._retracted_at = {}
 
     @property
     def unguarded(self) -> Claims:

@@ -18,7 +18,8 @@ def apply_withheld(claims: Claims, withheld: Iterable[WithheldEntry]) -> None:
 
 
 def _restate(claims: Claims, entry: WithheldEntry) -> bool:
-    stub, store = entry.stub, claims.store
+    stub = entry.stub
+    store = claims.store
     if not entry.is_explained or stub.structure is None:
         return False
     if store.has(entry.index):  # an earlier audit with the same state has done it

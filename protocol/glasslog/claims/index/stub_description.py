@@ -154,7 +154,8 @@ def is_restatement(stub: Stub, statement: Statement, genesis_hash: bytes) -> boo
         return False
     if statement["predicateType"] == ENVELOPE_TYPE:
         # Otherwise any publisher of the same sponsor could put its own words into this one's attestation.
-        withheld, later = stub.envelope, _describe_envelope(statement, genesis_hash)
+        withheld = stub.envelope
+        later = _describe_envelope(statement, genesis_hash)
         if withheld is None or later is None or later.name_hash != withheld.name_hash:
             return False
         if later.publisher != withheld.publisher:
