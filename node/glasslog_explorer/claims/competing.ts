@@ -55,11 +55,10 @@ export async function describeClaims(
 }
 
 /**
- * Return whether an earlier claim, which could contest an artifact's claim, may be unread.
- * `claims` is the view in which the claims were read. Later claims contest nothing, however many they are.
+ * Return whether a limit on the claims may have hidden an earlier one, which could contest an artifact's claim.
+ * Later claims contest nothing, however many they are.
  */
 export async function mayHideEarlierClaim(claims: Claims, part: Artifact): Promise<boolean> {
-  if (!claims.isCut) return false;
   const commitments = await listCommitments(claims, part.digest);
   const author = authorOf(asShown(part));
   const first = commitments.find((each) => assertsAuthorship(each) && (!each.entry.relayed || each.author === author));

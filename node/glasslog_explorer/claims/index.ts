@@ -13,3 +13,4 @@ export { describeModel } from "./model.ts";
 export { describeStanding, listUnweighed, listUnweighedAbout } from "./publishers.ts";
 export { describeStatus, describeStatusOf } from "./status.ts";
 export type * from "./types.ts";
+export { describeState, type Target, type WorkState } from "./work-state.ts";

@@ -84,7 +84,7 @@ export async function describeModel(
     const isAttested = competing.claims.length > 0 || (await findRequested(claims, "model", digest)).entry;
     return isAttested ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
-  const mayBeContested = await mayHideEarlierClaim(claims, root);
+  const mayBeContested = claims.isCut && (await mayHideEarlierClaim(claims, root));
   const finding = await findUnclaimed(claims, root);
   const first =
     root.stated?.[0] ?? root.withdrawn?.[0] ?? root.entry ?? finding ?? (await findFirstMention(claims, root));

@@ -1,18 +1,11 @@
 /** Render the answer about a model, which leads its page (specs/protocol/answer.md). */
 
-import type { AnswerItem, ArtifactRef, ModelAnswer, State } from "../claims/index.ts";
+import type { AnswerItem, ArtifactRef, ModelAnswer } from "../claims/index.ts";
 import { icon, sources } from "./components.ts";
 import { type Child, element, joined, renderPiece } from "./dom.ts";
 import { language } from "./languages.ts";
 import { hrefOf } from "./routes.ts";
-
-/** NOT FLAGGED is no approval, so it has neither the colour nor the icon of a check. */
-const STYLES = {
-  withdrawn: { tone: "contradicts", sign: "contradicts" },
-  flagged: { tone: "flagged", sign: "flagged" },
-  unknown: { tone: "missing", sign: "unable" },
-  "not-flagged": { tone: "plain", sign: "neutral" },
-} as const satisfies Record<State, object>;
+import { STYLES } from "./status.ts";
 
 export function showAnswer({ state, heading, rows, caveat }: ModelAnswer): HTMLElement {
   const { tone, sign } = STYLES[state];

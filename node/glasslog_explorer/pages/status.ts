@@ -1,10 +1,45 @@
 /** Render the status of a model or dataset: as tags in a list row, or as notices at the top of a page. */
 
-import type { Headline, Remark, Status, Warning } from "../claims/index.ts";
+import {
+  describeState,
+  type Headline,
+  type Remark,
+  type State,
+  type Status,
+  type Target,
+  type Warning,
+  type WorkState,
+} from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { citedSentence, fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { hrefOf } from "./routes.ts";
+import type { Visit } from "./session.ts";
+
+/** The colour and the icon of each state. NOT FLAGGED is no approval, so it has neither of a check. */
+export const STYLES = {
+  withdrawn: { tone: "contradicts", sign: "contradicts" },
+  flagged: { tone: "flagged", sign: "flagged" },
+  unknown: { tone: "missing", sign: "unable" },
+  "not-flagged": { tone: "plain", sign: "neutral" },
+} as const satisfies Record<State, object>;
+
+/** Render the linked name of a model, pin or dataset, with its state. */
+export async function showWork({ finder }: Pick<Visit, "finder">, target: Target): Promise<HTMLElement> {
+  return workLink(await describeState(finder, target));
+}
+
+/** Like `showWork`, for a state that is known. `label` replaces the name where a page quotes another's words for it. */
+export function workLink({ thing, state, name }: WorkState, label: Child = name): HTMLElement {
+  const place = hrefOf(thing);
+  const link = element(place === null ? "span" : "a", { href: place ?? undefined }, label);
+  return element("span", { class: "work" }, joined([link, stateTag(state)]));
+}
+
+export function stateTag(state: State): HTMLElement {
+  const attributes = { class: `tag ${STYLES[state].tone}`, "data-work-state": state };
+  return element("span", attributes, say(`answer.state.${state}`));
+}
 
 /** Return whether the log has anything against the claim. If `status.isCut`, false does not mean that it has nothing. */
 export function isFlagged(status: Status | null): boolean {
