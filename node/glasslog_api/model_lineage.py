@@ -15,7 +15,7 @@ from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations, list_links
-from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
+from glasslog.claims.disputes.result_weighing import find_model, weigh_for_answer
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
 from glasslog.reconfiguration.former_authors import note_former_authors
@@ -175,7 +175,7 @@ def _collect_details(
 ) -> LineageDetails:
     claims, report, _, _, listed = found
     relied_on = claims.effective().trusting([traced.publisher or ""])
-    results = weigh_for_headline(relied_on, find_model(relied_on, traced.publisher, traced.root))
+    results = weigh_for_answer(relied_on, find_model(relied_on, traced.publisher, traced.root))
     examinations = weigh_examinations(relied_on, traced, list_examinations(claims, traced), results)
     terms, tested = list_terms(claims, traced), tuple(list_links(traced, examinations))
     statuses = tuple(list_statuses(claims, traced.publisher or "", traced.root))

@@ -4,7 +4,7 @@ An oracle could only restate the rules of disputes.md. `verdict.rivals` tests wh
 """
 
 from glasslog.claims.assessment.model_cards import list_notices
-from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
+from glasslog.claims.disputes.result_weighing import find_model, weigh_for_answer
 from glasslog.claims.lineage.lineage import trace
 from glasslog.claims.verdict.release_status import list_statuses, release_status
 from verdict.oracle import having
@@ -43,7 +43,7 @@ class Expected(PinOracle):
 
     def list_audited_notices(self, author, weights):
         claims, name = self.audited, self.name_author(author)
-        results = weigh_for_headline(claims, find_model(claims, name, weights))
+        results = weigh_for_answer(claims, find_model(claims, name, weights))
         lineage = trace(claims, weights, publisher=name)
         return list_notices(claims, lineage, list_statuses(claims, name, weights), results)
 

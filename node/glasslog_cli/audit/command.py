@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from glasslog.audit import Report
     from glasslog.audit.listener_groups import GrowthCounter
     from glasslog.audit.report import AuditedEpoch
-    from glasslog.claims import Answer
     from glasslog.claims.rules.rule_engine import Result
     from glasslog.claims.rules.verdicts import Judgement
     from glasslog.ledger.timestamps import Date
@@ -321,17 +320,6 @@ def _certified(report: Report) -> str:
     if not report.certificates:
         return "none in this copy"
     return f"{report.certificates} valid; they finalize the log up to size {report.certified}"
-
-
-def describe_answers(answers: Sequence[Answer]) -> list[str]:
-    """Format the summary questions about a model, each with its answer and supporting details."""
-    lines: list[str] = []
-    for answer in answers:
-        lines += [
-            f"{answer.question} {answer.says}{format_log_indices(answer.indices)}",
-            *(f"  {more}" for more in answer.more),
-        ]
-    return lines
 
 
 def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[str]:

@@ -5,12 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from glasslog.claims.assessment.answer.rows import ModelAnswer
+from glasslog.text.sentences import format_log_indices
 from glasslog_cli.output import format_row
 
 
-def describe_answer(answer: ModelAnswer, cautions: Sequence[str] = ()) -> list[str]:
-    """Return the heading, and one line for each item. ``cautions`` are about the log itself, and come last."""
-    rows = [(row.label, [item.text for item in row.items]) for row in answer.rows]
+def describe_answer(answer: ModelAnswer, cautions: Sequence[str] = (), *, cites: bool = False) -> list[str]:
+    """Return the heading, and one line for each item. ``cautions`` are about the log itself, and come last.
+
+    With ``cites``, each item ends with its log indices.
+    """
+    rows: list[tuple[str, list[str]]] = []
+    for row in answer.rows:
+        texts = [item.text + format_log_indices(item.indices if cites else ()) for item in row.items]
+        rows.append((row.label, texts))
     if cautions:
         rows.append(("log", list(cautions)))
     width = max((len(label) for label, _ in rows), default=0)

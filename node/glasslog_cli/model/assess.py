@@ -4,25 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from itertools import filterfalse
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from glasslog.audit.report import Verdict
+from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog.claims.assessment.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.assessment.model_assessment import Assessment
 from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations
 from glasslog.claims.rules.verdicts import SignerVerdict
+from glasslog.claims.verdict.objections import Code
+from glasslog.claims.verdict.release_status import ReleaseStatus
 from glasslog.predicates.field_types import TENSORS
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_api.verify.rules.checkpoint_age import advise_on_age
-from glasslog_cli.audit.command import describe_answers, describe_judgement, show_audit_progress
+from glasslog_cli.audit.command import describe_judgement, show_audit_progress
 from glasslog_cli.model.answer_text import describe_answer
-from glasslog_cli.model.assessment_summary import describe_headline, describe_result, describe_rival_claims
+from glasslog_cli.model.assessment_summary import describe_rival_claims
 from glasslog_cli.model.lineage_text import describe_lineage, describe_unweighed
 from glasslog_cli.options import Indexed, JsonFlag, LogOption, MaxAge, PolicyOption, Publisher, Trust, location_argument
 from glasslog_cli.output import print_json
@@ -30,6 +32,7 @@ from glasslog_cli.verdicts import describe_pins, describe_policy_briefly, descri
 from glasslog_host.shell_commands import format_command
 
 _COVERAGE_LABELS = {Coverage.STATED: "attested", Coverage.MISSING: "MISSING"}
+_NOTES_ON_RESULTS = (Code.LEAD, Code.RELATED_RESULT)
 
 
 def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an argument
@@ -51,7 +54,7 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     publisher: Publisher = None,
     trust: Trust = None,
     verbose: Annotated[
-        bool, typer.Option("--verbose", help="Also print the lineage, all tests and rules, dates and log indices.")
+        bool, typer.Option("--verbose", help="Print the answer in full, and the lineage with its tests and rules.")
     ] = False,
     indexed: Indexed = False,
     max_age: MaxAge = None,
@@ -78,7 +81,8 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
             on_progress=on_progress,
         )
     if json:
-        print_json(result.to_dict())
+        answer = _choose_answer(result.details.assessment, verbose=verbose)
+        print_json(result.to_dict() | {"answer": answer.to_value()})
     else:
         search = format_command("log", "search", result.content_root, log=log, policy=policy)
         lines = describe(result.details, search, verbose=verbose)
@@ -90,13 +94,12 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
 def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> list[str]:
     """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
     assessment = details.assessment
-    answer = assessment.answer
-    assert answer is not None, "only an assessment that a program has built itself lacks an answer"
+    answer = _choose_answer(assessment, verbose=verbose)
     report = assessment.judgement.report
     cautions = [] if verbose else _list_cautions(assessment)
     if details.recency.is_past and not verbose:
         cautions.append(f"This is the answer as of size {assessment.size}. Any later entries were left out.")
-    lines = describe_answer(answer, cautions)
+    lines = describe_answer(answer, cautions, cites=verbose)
     if details.listed is not None:
         lines += details.listed.describe()
 
@@ -105,7 +108,6 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     else:
         if not assessment.known:
             lines += describe_pins(assessment.pins)  # the answer has no row for them, because a pin is no claim
-        lines += _describe_documented(assessment)
         lines.append(describe_policy_briefly(details.policy))
     lines += details.value.get("notes", ())
     lines += details.value.get("indexed", ())
@@ -119,6 +121,12 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     if not any(report.sentence in line for line in lines):
         lines.append(report.sentence)
     return [*lines, f"Next: {report.next_step}"]
+
+
+def _choose_answer(assessment: Assessment, *, verbose: bool) -> ModelAnswer:
+    answer = assessment.verbose_answer if verbose else assessment.answer
+    assert answer is not None, "only an assessment that a program has built itself lacks an answer"
+    return answer
 
 
 def _advise_on_recency(details: AssessDetails) -> str | None:
@@ -152,34 +160,28 @@ def _describe_in_full(details: AssessDetails) -> list[str]:
 
     has_root = all(status.work.digests(TENSORS) for status in assessment.statuses)
     kind = "content root" if has_root else "files digest"
-    is_only_tested = assessment.headline is not None and not assessment.answers[0].indices  # it may be an API
-    lines = [*describe_result(details.assessment), *describe_headline(assessment.headline)]
-    lines += [f"model  {'digest' if is_only_tested else kind} {assessment.root.hex()}"]
+    if assessment.cards and assessment.lineage.publisher is None:
+        kind = "digest"  # it may be an API, which is known only by the digest of its outputs
+    lines = [f"model  {kind} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += [f"trust  {caution}" for caution in assessment.cautions]
     lines += describe_rival_claims(assessment.lineage, report)
-    lines += describe_statuses(assessment.statuses)
+    lines += describe_statuses(map(_drop_notes_on_results, assessment.statuses))
+    tests = _describe_tests(assessment.examinations)
     if not assessment.known:
-        listed = {line for each in assessment.pins for line in (each.describe(), *each.describe_objections())}
-        answers = [
-            replace(each, more=tuple(filterfalse(listed.__contains__, each.more))) for each in assessment.answers
-        ]
-        return [
-            *lines,
-            *describe_answers(answers),
-            *_describe_tests(assessment.examinations),
-            *describe_pins(assessment.pins),
-            *describe_unweighed(assessment.lineage),
-        ]
-    lines += describe_answers(assessment.answers)
-    lineage = describe_lineage(
-        assessment.lineage, assessment.training, assessment.terms, assessment.examinations, report.date
-    )
-    said = {line for answer in assessment.answers for line in answer.more}
-    lines += ["lineage", *(f"  {line}" for line in lineage if line not in said)]
+        return [*lines, *tests, *describe_pins(assessment.pins), *describe_unweighed(assessment.lineage)]
+
+    # The lineage gets no links of its own, because the tests that follow it have each link with its facts.
+    lineage = describe_lineage(assessment.lineage, assessment.training, assessment.terms, (), report.date)
+    lines += ["lineage", *(f"  {line}" for line in [*lineage, *tests])]
     lines += ["pins", *(f"  {line}" for line in describe_pins(assessment.pins))] if assessment.pins else []
-    lines += _describe_tests(assessment.examinations)
     return [*lines, *_describe_documented(assessment), *describe_judgement(assessment.judgement, details.dates)]
+
+
+def _drop_notes_on_results(status: ReleaseStatus) -> ReleaseStatus:
+    """Leave out the notes on findings and replays, which the answer has. What makes ``verify`` warn or refuse stays."""
+    objections = tuple(each for each in status.objections if each.code not in _NOTES_ON_RESULTS)
+    return replace(status, objections=objections)
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from glasslog.claims.assessment.model_summary import describe_named
+from glasslog.claims.assessment.source_names import describe_named
 from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.disputes.finding_descriptions import Examination, describe_link, list_links
 from glasslog.claims.index.weights_attribution import Basis

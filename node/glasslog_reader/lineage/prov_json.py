@@ -15,7 +15,7 @@ from prov.constants import XSD
 from prov.model import ProvDocument
 
 from glasslog.claims import Terms
-from glasslog.claims.assessment.model_summary import describe_named
+from glasslog.claims.assessment.source_names import describe_named
 from glasslog.claims.disputes.finding_descriptions import Examination, describe_link
 from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource, Node
 from glasslog.claims.lineage.lineage_parts import PartKind

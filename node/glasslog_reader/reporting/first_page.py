@@ -91,8 +91,8 @@ def _summarise_model(document: ReportDocument, answer: ModelAnswer) -> Iterator[
 
 
 def _name_digest(document: ReportDocument) -> Text:
-    in_log = document.summary.model[0]
-    if in_log.is_answered and not in_log.indices:  # an API is known only by the digest of its outputs
+    is_claimed = document.lineage is not None and bool(document.lineage.parts[0].author)
+    if document.summary.cards and not is_claimed:  # it may be an API, which is known only by the digest of its outputs
         return Text(say("page.digest", digest=document.asked.model), "note")
     return Text(f"{say('model.root')} {document.asked.model}", "note")
 

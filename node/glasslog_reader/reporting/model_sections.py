@@ -1,13 +1,10 @@
-"""Lay out the sections that only a report on a model has: its family, and all that its answer selects from (G13)."""
+"""Lay out the sections that only a report on a model has: its family, and the details of its answer (G13)."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
-from glasslog.claims.assessment.model_summary import Answer
-from glasslog.claims.disputes.headline import Headline
-from glasslog.claims.disputes.headline_points import SECTIONS
 from glasslog.detection.finding_text import list_caveats
 from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage
 from glasslog.text.sentences import format_log_indices, say
@@ -15,36 +12,37 @@ from glasslog_reader.lineage.layout import BY_DIGEST, describe_lineage, lay_out_
 from glasslog_reader.reporting import shared_wording as wording
 from glasslog_reader.reporting.blocks import Block, Bullets, Drawing, Panel, Row, Text, cite, quote
 
-_GRADES = ("evidence", "lead")
+_ITEM_MAX = 12_000  # characters, which is enough for a list of a hundred names
 
 
 def introduce_model(document: ReportDocument) -> Iterator[Block]:
-    """Yield who attested the model and when, its author's own words, and its family."""
-    yield from _lay_out_question(document.summary.model[0])
+    """Yield the author's own words about the model, and its family."""
     yield from _quote_author(document, "organisation")
     yield from _quote_author(document, "description")
     if document.summary.cards and document.lineage is not None:
         yield from _draw_family(document.lineage)
 
 
-def list_results(document: ReportDocument) -> Iterator[Block]:
-    """Yield the flags, the competing claims, and the headline with its points, which has the flags for links."""
+def list_details(document: ReportDocument) -> Iterator[Block]:
+    """Yield the competing claims, and what the verbose answer adds to the one on the first page (AN10)."""
     summary = document.summary
-    for notice in summary.notices:
-        if notice.kind not in _GRADES and (notice.kind != "contested" or summary.claims is None):
-            cited = cite(wording.read_dates(notice.sentence), notice.indices)
-            explanation = _quote_author(document, "withdrawal", notice.indices)
-            yield Panel([Text(notice.title, "strong", "flagged"), Text(cited, "small"), *explanation], "flagged")
     if summary.claims is not None:
         yield _lay_out_claims(summary.claims)
-    if summary.headline is not None:
-        yield from _lay_out_headline(summary.headline)
+    for row in summary.details:
+        lines = [
+            quote(wording.read_dates(item.text), _ITEM_MAX) + format_log_indices(item.indices) for item in row.items
+        ]
+        yield Text(row.label.capitalize(), "subheading")
+        yield Bullets(lines)
 
 
-def answer_questions(document: ReportDocument) -> Iterator[Block]:
-    """Yield the questions about the model after the first, and the conditions of its data's licences."""
-    for question in document.summary.model[1:]:
-        yield from _lay_out_question(question)
+def list_lineage_notes(document: ReportDocument, lineage: ShownLineage) -> Iterator[Block]:
+    """Yield the notes on a lineage, and the conditions of its data's licences."""
+    if lineage.notes:
+        yield Text(say("lineage.notes"), "subheading")
+        yield Bullets([quote(wording.read_dates(note), 2000) for note in lineage.notes])
+    if lineage.notes_count > len(lineage.notes):
+        yield Text(f"These are the first {len(lineage.notes)} of {lineage.notes_count} notes.")
     for card in document.summary.cards:
         if card.key == "rights" and card.tone != "missing":
             sentences = [cite(card.value, card.indices[:4]), *(quote(sentence) for sentence in card.detail)]
@@ -52,31 +50,10 @@ def answer_questions(document: ReportDocument) -> Iterator[Block]:
             yield Text(" ".join(sentences))
 
 
-def _lay_out_question(question: Answer) -> Iterator[Text]:
-    sentences = [quote(wording.read_dates(sentence), 1200) for sentence in (question.says, *question.more)]
-    yield Text(question.question, "subheading")
-    yield Text(" ".join(sentences) + format_log_indices(question.indices))
-
-
-def _lay_out_headline(headline: Headline) -> Iterator[Block]:
-    """Yield the headline, and the facts behind it by section (DS8)."""
-    if headline.sentence:
-        yield Text(quote(headline.sentence, 1200))
-    for section in SECTIONS:
-        lines = [
-            quote(wording.read_dates(point.sentence), 4000) + format_log_indices(point.indices)
-            for point in headline.points
-            if point.section == section
-        ]
-        if lines:
-            yield Text(say(f"headline.section.{section}"), "subheading")
-            yield Bullets(lines)
-
-
-def _quote_author(document: ReportDocument, kind: str, indices: Collection[int] | None = None) -> Iterator[Text]:
-    """Yield an author's own words of one kind, labelled as such. ``indices`` selects the entries that they are in."""
+def _quote_author(document: ReportDocument, kind: str) -> Iterator[Text]:
+    """Yield an author's own words of one kind, labelled as such."""
     for quotation in document.summary.quotations:
-        if quotation.kind == kind and (indices is None or quotation.index in indices):
+        if quotation.kind == kind:
             author = quote(quotation.author, 80)
             text = quote(quotation.text)
             if kind == "organisation":

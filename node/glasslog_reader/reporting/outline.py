@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from string import ascii_uppercase
 
-from glasslog.claims.assessment.training_summary import TrainingSummary
 from glasslog.claims.lineage.lineage_parts import PartKind
-from glasslog.report.document import DerivedPart, ReliedKey, ReportDocument, ShownLineage, ShownPart
+from glasslog.report.document import DerivedPart, ReliedKey, ReportDocument, ShownAttestation, ShownLineage, ShownPart
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader.lineage.layout import describe_lineage, describe_links, lay_out, lay_out_family
 from glasslog_reader.reporting import shared_wording as wording
@@ -26,7 +26,7 @@ from glasslog_reader.reporting.blocks import (
 )
 from glasslog_reader.reporting.first_page import explain_verdicts, lay_out_summary, list_limits
 from glasslog_reader.reporting.glossary import list_terms
-from glasslog_reader.reporting.model_sections import answer_questions, introduce_model, list_results
+from glasslog_reader.reporting.model_sections import introduce_model, list_details, list_lineage_notes
 from glasslog_reader.reporting.safe_text import isolate, show, show_lines
 from glasslog_reader.reporting.training_table import lay_out_stages
 
@@ -37,9 +37,8 @@ def lay_out_report(document: ReportDocument, signature: bytes | None) -> Outline
     """Return the report's blocks; ``signature`` is the examiner's signature file over the report's JSON."""
     summary = list(lay_out_summary(document))
     examined: dict[str, Iterable[Block]] = {
-        "tested": _describe_tests(document),
         "rules": _describe_violations(document),
-        "lineage": _describe_lineage(document.lineage, document.summary.training) if document.lineage else (),
+        "lineage": _describe_lineage(document, document.lineage) if document.lineage else (),
         "stated": _list_attestations(document),
         "not": _list_unchecked(document),
     }
@@ -54,13 +53,12 @@ def lay_out_report(document: ReportDocument, signature: bytes | None) -> Outline
         "keys": _list_keys(document),
     }
     if document.summary.answer is None:
-        body = _drop_empty(examined | closing)
+        body = _drop_empty({"tested": _describe_tests(document), **examined, **closing})
         appendices = _drop_empty(technical)
     else:
         # The answer has summarised what was examined, so only a reader who doubts it needs the details.
         about_model: dict[str, Iterable[Block]] = {
-            "results": list_results(document),
-            "model": answer_questions(document),
+            "results": list_details(document),
             "verdicts": explain_verdicts(document),
         }
         body = _drop_empty({"family": introduce_model(document), "limits": list_limits(document), **closing})
@@ -134,8 +132,9 @@ def _describe_violations(document: ReportDocument) -> Iterator[Block]:
         yield Panel(blocks, tone, is_bar=True)
 
 
-def _describe_lineage(lineage: ShownLineage, training: TrainingSummary | None) -> Iterator[Block]:
-    """Yield the lineage in words and tables, and as a drawing if the family leaves out a source."""
+def _describe_lineage(document: ReportDocument, lineage: ShownLineage) -> Iterator[Block]:
+    """Yield the lineage in words and tables with its tests, and as a drawing if the family leaves out a source."""
+    training = document.summary.training
     if training is not None and training.is_listed:
         yield from lay_out_stages(training)
     drawn = {box.part.digest for box in lay_out_family(lineage).boxes}
@@ -148,7 +147,9 @@ def _describe_lineage(lineage: ShownLineage, training: TrainingSummary | None) -
         if layout.left_out:
             notes.append(f"The drawing shows the nearest {wording.DRAWN_MAX} of {lineage.parts_count} parts.")
         yield Text(" ".join(notes), "note")
-    yield Bullets([isolate(sentence) for sentence in describe_links(lineage, wording.DRAWN_MAX)])
+    # The tests follow below, each with its facts.
+    declared = replace(lineage, tested=(), derived=tuple(child for child in lineage.derived if child.grade is None))
+    yield Bullets([isolate(sentence) for sentence in describe_links(declared, wording.DRAWN_MAX)])
     heads, widths = ("Name", "Kind", "Attested by", "Digest"), (24, 12, 26, 38)
     caption = f"The model and its sources{_count(len(lineage.parts), lineage.parts_count)}"
     yield Table(caption, heads, [_describe_part(part) for part in lineage.parts], widths)
@@ -159,6 +160,9 @@ def _describe_lineage(lineage: ShownLineage, training: TrainingSummary | None) -
     yield Text(f"Missing{_count(len(lineage.missing), lineage.missing_count)}", "subheading")
     gaps = [quote(gap.fact) + format_log_indices([] if gap.index is None else [gap.index]) for gap in lineage.missing]
     yield Bullets(gaps) if gaps else Text(say("lineage.complete"))
+    yield from list_lineage_notes(document, lineage)
+    yield Text(say("section.tested"), "subheading")
+    yield from _describe_tests(document)
 
 
 def _describe_part(part: ShownPart) -> tuple[str, str, str, str]:
@@ -180,10 +184,11 @@ def _list_attestations(document: ReportDocument) -> Iterator[Block]:
     yield Panel([Text(quote(wording.read_dates(standing.general), 4000))], is_bar=True)
     if root is not None:
         yield Text(say("stated.each" if standing.stated else "stated.none", root=root))
+    tested = {test.index for group in document.examined for test in group.tests}
     rows = [
         (
             quote(stated.author, 80),
-            f"{stated.predicate.replace('-', ' ').capitalize()}. {quote(stated.said, 1200)}",
+            _describe_content(stated, is_in_lineage=stated.index in tested),
             wording.describe_date(stated) if stated.sentence else say("stated.unborne"),
             str(stated.index),
         )
@@ -192,6 +197,13 @@ def _list_attestations(document: ReportDocument) -> Iterator[Block]:
     if rows:
         caption = f"Attestations about the model{_count(len(rows), standing.stated_count)}"
         yield Table(caption, ("Attested by", "Content", "Date", "Log index"), rows, (17, 48, 25, 10))
+
+
+def _describe_content(stated: ShownAttestation, *, is_in_lineage: bool) -> str:
+    kind = stated.predicate.replace("-", " ").capitalize()
+    if is_in_lineage:
+        return f"{kind}. {say('stated.in-lineage')}"
+    return f"{kind}. {quote(stated.said, 1200)}"
 
 
 def _list_unchecked(document: ReportDocument) -> Iterator[Block]:

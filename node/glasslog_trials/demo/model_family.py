@@ -13,6 +13,7 @@ from typing import Any
 
 import trio
 
+from glasslog.text.sentences import say
 from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_hints import advise_extra
@@ -40,8 +41,8 @@ _TRAINER, _REPLAY = "glasslog_trials.demo.model_folders", "glasslog_trials.demo.
 _WITHDRAWAL = "Trained on recipes whose licence forbids commercial use."
 _REPORT_MODULES = "jinja2", "networkx"
 _CONCLUSIONS = {
-    "lead": "FLAGGED, because it declares no such origin; that is a lead, not proof",
-    "accounted": "NOT FLAGGED, because its declared base and the replay explain its weights",
+    COPY: "FLAGGED, because it declares no such origin; that is a lead, not proof",
+    FINE_TUNE: "NOT FLAGGED, because its declared base and the replay explain its weights",
 }
 
 Json = dict[str, Any]
@@ -65,14 +66,14 @@ class ModelFamily:
         self._replayer, self._examiner = fleet.testnet.validators[2:4]
         self._trained, self._published = dict[str, Json](), dict[str, Json]()
         self._outcomes = dict[str, str]()
-        self._headlines = dict[DemoModel, str]()  # their kinds
+        self._as_expected = set[DemoModel]()  # the examined models whose answers are those of `_CONCLUSIONS`
         self.report: Path | None = None  # None without the extra `report`
 
     @property
     def held(self) -> bool:
         """Whether every check had its expected outcome, and the log tells the copy from the honest fine-tune."""
         expected = {"replay": "exact", "match": "linked", "refused": "withdrawn", "text": "in"}
-        return self._outcomes == expected and self._headlines == {COPY: "lead", FINE_TUNE: "accounted"}
+        return self._outcomes == expected and self._as_expected == {COPY, FINE_TUNE}
 
     def to_value(self) -> Json:
         """Return the results as a JSON object."""
@@ -226,8 +227,22 @@ class ModelFamily:
         for model in (COPY, FINE_TUNE):
             folder = model.find_folder(self.folder)
             assessed = await self._run("model", "assess", folder, *self._read_as_examiner(), "--json", fine=(0, 1, 3))
-            kind = self._headlines[model] = assessed["headline"]["kind"]
-            self.tell(f"  {model.name}: {_CONCLUSIONS.get(kind) or f'UNEXPECTED RESULT ({kind})'}")
+            if self._is_expected(model, assessed):
+                self._as_expected.add(model)
+                self.tell(f"  {model.name}: {_CONCLUSIONS[model]}")
+            else:
+                self.tell(f"  {model.name}: UNEXPECTED RESULT ({assessed['answer']['heading']})")
+
+    def _is_expected(self, model: DemoModel, assessed: Json) -> bool:
+        """Return whether a lead flags the copy, or the examiner's replay accounts for the unflagged fine-tune."""
+        answer = assessed["answer"]
+        items = {row["key"]: row["items"] for row in answer["rows"]}
+        if model is COPY:
+            leads = {test["index"] for test in assessed["examinations"] if test["grade"] == "lead"}
+            return answer["state"] == "flagged" and any(leads.intersection(item["indices"]) for item in items["why"])
+        accounted = say("answer.replay.all", author=self._examiner.name)
+        is_accounted = any(item["text"].startswith(accounted) for item in items.get("training", ()))
+        return answer["state"] == "not-flagged" and is_accounted
 
     async def _write_report(self) -> None:
         if not all(map(find_spec, _REPORT_MODULES)):

@@ -6,7 +6,6 @@ from glasslog.lazy_exports import export_lazily
 
 if TYPE_CHECKING:
     from glasslog.claims.assessment.mistaken_digests import identify
-    from glasslog.claims.assessment.model_summary import Answer
     from glasslog.claims.index.attestation_index import Claims, ClaimsReader
     from glasslog.claims.index.digest_search import Hit, Search
     from glasslog.claims.lineage.lineage import Lineage, trace
@@ -29,7 +28,6 @@ else:
             "glasslog.claims.index.digest_search": ["Hit", "Search"],
             "glasslog.claims.lineage.lineage": ["Lineage", "trace"],
             "glasslog.claims.assessment.mistaken_digests": ["identify"],
-            "glasslog.claims.assessment.model_summary": ["Answer"],
             "glasslog.claims.rules.rule_engine": ["RULE_SET", "Outcome", "Question", "Result", "Severity"],
             "glasslog.claims.rules": ["CUSTODY_RULES"],
             "glasslog.claims.lineage.usage_terms": ["Terms", "list_terms"],
@@ -47,7 +45,6 @@ else:
 __all__ = [
     "CUSTODY_RULES",
     "RULE_SET",
-    "Answer",
     "Claims",
     "ClaimsReader",
     "ClaimsResult",

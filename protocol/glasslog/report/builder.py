@@ -62,6 +62,7 @@ from glasslog.report.document import (
     Verdicts,
 )
 from glasslog.report.family import list_descendants
+from glasslog.report.lineage_notes import list_notes
 from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
 from glasslog.text.sentences import say
 from glasslog.trust.policy import Bft, Policy, select_validators
@@ -73,6 +74,7 @@ MISSING_MAX = 100
 TESTED_MAX = 20
 NAMED_MAX = 20
 DERIVED_MAX = 20
+NOTES_MAX = 300
 TESTS_MAX = 100
 INDICES_MAX = 50  # of one instance
 NOTICES_MAX = 100
@@ -164,7 +166,7 @@ def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Exami
 
 
 def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownLineage:
-    """Return a model's lineage with the first of its descendants."""
+    """Return a model's lineage with the first of its descendants and of its notes."""
     found = list_descendants(claims, assessment.lineage, assessment.examinations)
     derived = [
         DerivedPart(
@@ -172,15 +174,21 @@ def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownL
         )
         for child in found[:DERIVED_MAX]
     ]
-    discounted = frozenset(assessment.headline.discounted if assessment.headline else ())
-    counted = [test for test in assessment.examinations if test.index not in discounted]
+    counted = [test for test in assessment.examinations if test.index not in assessment.discounted]
     lineage = truncate_lineage(assessment.lineage, date, counted)
-    if assessment.headline is not None and assessment.lineage.publisher is None:
+    if assessment.cards and assessment.lineage.publisher is None:
         model, *sources = lineage.parts
         lineage = replace(
             lineage, parts=(replace(model, name=find_model(claims, None, assessment.root).name), *sources)
         )
-    return replace(lineage, derived=tuple(derived), derived_count=len({child.node.digest for child in found}))
+    notes = list_notes(assessment)
+    return replace(
+        lineage,
+        derived=tuple(derived),
+        derived_count=len({child.node.digest for child in found}),
+        notes=tuple(notes[:NOTES_MAX]),
+        notes_count=len(notes),
+    )
 
 
 def _part(node: Node, depth: int, date: DateOf) -> ShownPart:

@@ -13,15 +13,13 @@ from typing import Any, cast
 
 from glasslog.audit.report import ClockFinding, Software
 from glasslog.claims.assessment import model_cards
-from glasslog.claims.assessment.answer.rows import ModelAnswer
-from glasslog.claims.assessment.model_summary import Answer
+from glasslog.claims.assessment.answer.rows import AnswerRow, ModelAnswer
 from glasslog.claims.assessment.training_summary import TrainingSummary
-from glasslog.claims.disputes.headline import Headline
 from glasslog.ledger.independence import EpochLabels
 from glasslog.text.quoting import add_version
 from glasslog.text.sentences import say
 
-FORMAT = "glasslog-report/2"
+FORMAT = "glasslog-report/3"
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,26 +110,25 @@ class Quotation:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The report's results in plain sentences; ``model`` has the questions about the requested model.
+    """The report's results in plain sentences.
 
     ``warning`` reports a fork and its signers, and is shown first. ``claims`` is set if several authors attested the
-    weights. ``notices`` and ``cards`` are the model's status and summary, as in the explorer (G13), and ``headline``
-    is the conclusion about its origin. ``unexamined`` counts the leaves that only another copy has (G10).
-    ``training`` has the stages that led to the model. ``answer`` is what the first page shows of a model (AN2).
+    weights. ``notices`` and ``cards`` are the model's flags and cards (Q16, Q17). ``unexamined`` counts the leaves that
+    only another copy has (G10). ``training`` has the stages that led to the model. ``answer`` is what the first page
+    shows of a model (AN2), and ``details`` are the items that its verbose form adds (AN10).
     """
 
     warning: tuple[str, ...]
-    model: tuple[Answer, ...]
     answers: tuple[VerdictAnswer, ...]
     does_not_show: tuple[str, ...]
     claims: ShownClaims | None = None
     notices: tuple[model_cards.Notice, ...] = ()
     cards: tuple[model_cards.Card, ...] = ()
     quotations: tuple[Quotation, ...] = ()
-    headline: Headline | None = None
     unexamined: int = 0
     training: TrainingSummary | None = None
     answer: ModelAnswer | None = None
+    details: tuple[AnswerRow, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -441,7 +438,8 @@ class DerivedPart:
 class ShownLineage:
     """The requested model's lineage as attested; links found by tests are kept apart in ``tested`` (G12).
 
-    ``derived_count`` counts distinct artifacts, of which ``derived`` may link one several times.
+    ``derived_count`` counts distinct artifacts, of which ``derived`` may link one several times. ``notes`` are
+    sentences on its licences, pins, publishers and runs, and ``notes_count`` counts all of them.
     """
 
     model: str
@@ -455,6 +453,8 @@ class ShownLineage:
     named_only: tuple[NamedLink, ...] = ()
     derived: tuple[DerivedPart, ...] = ()
     derived_count: int = 0
+    notes: tuple[str, ...] = ()
+    notes_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -538,7 +538,7 @@ class ReportDocument:
     def to_value(self) -> dict[str, object]:
         """Return the JSON object, with fields in declaration order.
 
-        A consortium's labels and an empty ``trust`` are left out, so that earlier releases' reports stay reproducible.
+        A consortium's labels and an empty ``trust`` are left out (G1, G2).
         """
         value = {each.name: _plain(getattr(self, each.name)) for each in fields(self) if each.name != "labels"}
         if not self.asked.trust:
@@ -565,7 +565,7 @@ class ReportDocument:
         return tuple([name for name in value if theirs.get(name) != value[name]]) or ("form",)
 
     def concludes_otherwise(self, other: bytes) -> bool:
-        """Return whether another report's JSON has another state or headline, other flags or other verdicts."""
+        """Return whether another report's JSON has another state, other flags or other verdicts."""
         try:
             theirs = json.loads(other)
             their_answer = theirs["summary"].get("answer")  # there was none before 0.8.0
@@ -582,11 +582,10 @@ class ReportDocument:
 
 
 def _read_conclusion(report: dict[str, Any]) -> tuple[object, ...]:
-    """Return what a report concludes. Before 0.6.0 it had no headline, and only its flags pointed at a model."""
+    """Return what every version of a report concludes. An older one may lack fields (versions.md)."""
     summary = report["summary"]
     flags = {notice["kind"] for notice in summary.get("notices", ())}
-    kinds = {summary["headline"]["kind"]} - {"none"} if summary.get("headline") else set[str]()
-    return report["verdicts"], flags | kinds, summary.get("unexamined", 0)
+    return report["verdicts"], flags, summary.get("unexamined", 0)
 
 
 def _plain(value: object) -> object:

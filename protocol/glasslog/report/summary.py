@@ -11,7 +11,7 @@ from glasslog.bundle.verifier import Finalizer, name_finalizers
 from glasslog.claims import Claims, Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
 from glasslog.claims.assessment.lineage_pins import describe_card
 from glasslog.claims.assessment.model_assessment import Assessment
-from glasslog.claims.assessment.model_summary import describe_base
+from glasslog.claims.assessment.source_names import describe_base
 from glasslog.claims.disputes.finding_descriptions import Examination
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import Claimant
@@ -245,23 +245,24 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
     others = count_others(judgement.report)
     history = say("limits.compared", others=others) if others else say("limits.alone")
     limits = [say(f"limits.{limit}") for limit in ["link"] * bool(linked_by) + ["truth", "omission", "keys", "later"]]
-    if assessment is None:  # a model's answers describe each finding, with its caveats
+    if assessment is None:  # a model's answer gives each link with its caveats
         limits[1:1] = [caveat for test in sorted(linked_by) for caveat in list_caveats(test)]
-    summary = Summary(_warning(judgement.report), (), answers, (*limits, history))
+    summary = Summary(_warning(judgement.report), answers, (*limits, history))
     if assessment is None:
         return summary
+    assert assessment.answer is not None, "`assess` has written it"
+    assert assessment.verbose_answer is not None, "`assess` has written it"
     claims = show_claims(assessment.lineage, judgement.report)
     quotations = tuple(_list_quotations(judgement.claims, assessment)) if assessment.cards else ()
     return replace(
         summary,
-        model=assessment.answers,
         claims=claims,
         notices=assessment.notices,
         cards=assessment.cards,
         quotations=quotations,
-        headline=assessment.headline,
         training=assessment.training.summary if assessment.cards else None,
         answer=assessment.answer,
+        details=assessment.verbose_answer.list_additions(assessment.answer),
     )
 
 

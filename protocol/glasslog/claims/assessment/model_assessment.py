@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.assessment.answer.doubts import Recency, list_doubts
@@ -12,14 +13,14 @@ from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, select_notices
+from glasslog.claims.assessment.model_checks import find_dependent
 from glasslog.claims.assessment.model_state import examine
-from glasslog.claims.assessment.model_summary import Answer, answer_about
 from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
-from glasslog.claims.disputes.headline import Headline, write_headline
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.examiner_checks import is_statement, list_findings
 from glasslog.claims.index.run_history import find_stage, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, list_mentions
 from glasslog.claims.index.weight_derivations import derive_start, derives
@@ -35,9 +36,10 @@ from glasslog.ledger.timestamps import Date, day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examiner_results import Replay
-from glasslog.predicates.field_types import HEAD, STATEMENT
+from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
+from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
@@ -49,7 +51,11 @@ _ANY_AGE = Recency()
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """The assessment of one author's claim on a model, at log size ``size`` and block time ``now`` (ms)."""
+    """The assessment of one author's claim on a model, at log size ``size`` and block time ``now`` (ms).
+
+    ``verbose_answer`` is the ``answer`` with more room and more details (AN10). ``discounted`` has the log indices of
+    the results that do not count for this model.
+    """
 
     root: bytes
     size: int
@@ -57,7 +63,6 @@ class Assessment:
     lineage: Lineage
     terms: Mapping[bytes, Terms]
     judgement: Judgement
-    answers: tuple[Answer, ...]
     documented: tuple[tuple[Requirement, RequirementResult], ...]
     concerned: frozenset[int]
     training: Training
@@ -66,8 +71,9 @@ class Assessment:
     notices: tuple[Notice, ...] = ()
     statuses: tuple[ReleaseStatus, ...] = ()
     pins: tuple[PinOfPart, ...] = ()
-    headline: Headline | None = None
+    discounted: frozenset[int] = frozenset()
     answer: ModelAnswer | None = None
+    verbose_answer: ModelAnswer | None = None
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -78,8 +84,7 @@ class Assessment:
         statuses = [*self.statuses, *(each.status for each in self.pins)]
         causes = {index for status in statuses for objection in status.objections for index in objection.indices}
         causes |= {each.pin.index for each in self.pins}
-        causes |= {index for point in (self.headline.points if self.headline else ()) for index in point.indices}
-        rows = self.answer.rows if self.answer else ()
+        rows = self.verbose_answer.rows if self.verbose_answer else ()
         causes |= {index for row in rows for item in row.items for index in item.indices}
         return tuple(sorted(self.concerned | failures | causes | {test.index for test in self.examinations}))
 
@@ -128,10 +133,8 @@ class Assessment:
             "known": self.known,
             "status": self.status,
             "answer": None if self.answer is None else self.answer.to_value(),
-            "headline": None if self.headline is None else self.headline.to_value(),
             "release_status": [status.to_value() for status in self.statuses],
             "pins": [each.to_value(self.judgement.report.date) for each in self.pins],
-            "answers": [answer.to_value() for answer in self.answers],
             "lineage": lineage,
             "training": self.training.summary.to_value(),
             "examinations": [test.to_value() for test in self.examinations],
@@ -189,7 +192,6 @@ def assess(
     examinations = tuple(weigh_examinations(claims, lineage, listed, results))
     pins = tuple(list_lineage_pins(claims, lineage, files, publisher))
     training = Training(lineage)
-    answers = answer_about(claims, report, lineage, examinations, pins, training)
     concerned = _list_concerned(claims, lineage, cases)
     assessment = Assessment(
         root,
@@ -198,7 +200,6 @@ def assess(
         lineage,
         terms,
         judgement,
-        answers,
         documented,
         concerned,
         training,
@@ -209,18 +210,37 @@ def assess(
     lacks_documentation = bool(profile) and assessment.known and judgement.result is ClaimsResult.INCOMPLETE
     doubts = [*examined.doubts, *list_doubts(report, recency, lacks_documentation=lacks_documentation)]
     caveats = Caveats(doubts, recency.find_date_to_state(report, claims.now))
-    if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
-        return replace(assessment, answer=write_unknown(judgement, root, caveats, is_pinned=bool(pins)))
+    if not _can_describe(claims, report, lineage, examinations, is_pinned=bool(pins)):
+        explain = partial(write_unknown, claims, judgement, root, caveats, is_pinned=bool(pins))
+        return replace(assessment, answer=explain(verbose=False), verbose_answer=explain(verbose=True))
     cards = list_cards(claims, lineage, terms, listed, results, training)
-    facts = ModelFacts(examined, terms, training, cards)
+    facts = ModelFacts(examined, terms, training, cards, documented)
     return replace(
         assessment,
-        headline=write_headline(claims, examined.model, results, report.date),
-        answer=write_answer(claims, judgement, facts, caveats),
+        answer=write_answer(claims, judgement, facts, caveats, verbose=False),
+        verbose_answer=write_answer(claims, judgement, facts, caveats, verbose=True),
+        discounted=results.discounted,
         cards=cards,
         notices=select_notices(examined.flags),
         statuses=tuple(examined.statuses),
     )
+
+
+def _can_describe(
+    claims: Claims, report: Report, lineage: Lineage, examinations: Sequence[Examination], *, is_pinned: bool
+) -> bool:
+    """Return whether the log supports an answer, and has more about the weights than their pins."""
+    if report.verdict is Verdict.BROKEN or report.is_partial:
+        return False
+    logged = claims.logged
+    if lineage.publisher is None and (examinations or list_findings(logged, lineage.root)):
+        return True
+    stated = [claim for claim in logged.about(TENSORS, lineage.root) if not isinstance(claim.predicate, Pin)]
+    if lineage.publisher is not None or not is_pinned:
+        return bool(stated)
+    dependent = find_dependent(logged, lineage, stated, ())
+    checks = [claim for claim in stated if isinstance(claim.predicate, Evaluation | Finding | AuditReport)]
+    return any(not is_statement(check) and not dependent.includes(check) for check in checks)
 
 
 def _list_cases(

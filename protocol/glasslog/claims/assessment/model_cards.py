@@ -12,17 +12,22 @@ from dataclasses import dataclass, replace
 from itertools import groupby, islice
 from typing import Literal, cast
 
-from glasslog.claims.assessment.model_summary import (
+from glasslog.claims.assessment.model_checks import (
     Dependent,
     describe_check,
-    describe_named,
     find_dependent,
     is_preregistered,
-    list_own_runs,
     list_results,
-    name_or_digest,
 )
-from glasslog.claims.assessment.source_names import Source, find_dataset, list_names, name_source
+from glasslog.claims.assessment.source_names import (
+    Source,
+    describe_named,
+    find_dataset,
+    list_names,
+    list_own_runs,
+    name_or_digest,
+    name_source,
+)
 from glasslog.claims.assessment.training_summary import NAMES_SHOWN, Training, describe_categories, list_distinct
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_descriptions import Examination

@@ -13,7 +13,7 @@ from glasslog.audit.report import Report, Verdict
 from glasslog.claims.assessment.answer.doubts import Recency, list_doubts
 from glasslog.claims.assessment.answer.rows import State
 from glasslog.claims.assessment.model_cards import Notice, list_dataset_flags, list_flags
-from glasslog.claims.disputes.result_weighing import WeighedResults, find_model, weigh_for_headline, weigh_results
+from glasslog.claims.disputes.result_weighing import WeighedResults, find_model, weigh_for_answer, weigh_results
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.declared_bases import LoggedWork, name_entry
@@ -100,7 +100,7 @@ def _examine(claims: Claims, root: bytes, publisher: str | None) -> ExaminedMode
     lineage = trace(claims, root, publisher=publisher)
     claims = claims.trusting([lineage.publisher or ""])
     model = find_model(claims, lineage.publisher, root)
-    results = weigh_for_headline(claims, model)
+    results = weigh_for_answer(claims, model)
     statuses = list_statuses(claims, lineage.publisher or "", root)
     return ExaminedModel(claims, model, lineage, results, statuses, list_flags(claims, lineage, statuses, results))
 

@@ -22,7 +22,7 @@ from glasslog.text.sentences import say
 
 STAGES_MAX = 50  # in JSON and in a report's table; the others are counted
 DATASETS_MAX = 100  # in one list of the JSON
-STAGES_SHOWN = 6  # in the reply to the question about training
+STAGES_SHOWN = 6  # in a lineage's text
 NAMES_SHOWN = 4  # datasets in one sentence
 _AVERAGES_SHOWN = 2
 
@@ -196,14 +196,6 @@ class Training:
         """Return a run's coverage, and say so if it counts discarded steps."""
         note = [say("model.stage.chained")] if self.has_discarded_steps(stated) else []
         return " ".join([stated.describe(), *note])
-
-    def describe_terms(self) -> str:
-        """Return the licences and source categories of all stages' data, and of the sources of that data."""
-        sources = self.add_sources(self.data)
-        stated = (dataset and dataset.predicate.license for dataset in map(find_dataset, sources))
-        licences = dict.fromkeys(truncate(licence) if licence else say("model.claims.unstated") for licence in stated)
-        sentence = say("model.right.stages", licences=list_names([*licences], NAMES_SHOWN))
-        return " ".join([sentence, *describe_categories(sources)])
 
     @cached_property
     def data(self) -> Sequence[Source]:

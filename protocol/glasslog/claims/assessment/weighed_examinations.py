@@ -31,7 +31,7 @@ def weigh_all_examinations(claims: Claims) -> list[Examination]:
 def weigh_examinations(
     claims: Claims, lineage: Lineage, listed: Iterable[Examination], results: WeighedResults
 ) -> list[Examination]:
-    """Return a lineage's ``listed`` findings and any other link that flags it, with the weights of its headline."""
+    """Return a lineage's ``listed`` findings and any other link that flags it, with the weights of its answer."""
     # A link between two parts of the lineage was weighed for both. Its weight for the later part decides.
     weighed = {each.claim.index: each for each in sorted(results.findings, key=lambda each: each.is_adverse)}
     tests = {test.index: test for test in listed}

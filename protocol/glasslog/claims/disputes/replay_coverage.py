@@ -5,6 +5,7 @@ The explorer's ``claims/replay-coverage.ts`` decides the same.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, cast
@@ -22,6 +23,9 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
 
 type Shortfall = Literal["partial", "inexact", "gap", "start", "end", "data"]
+
+# The recorder's reason names the first tensor that changed, and counts the others.
+_CHANGED_TENSORS = re.compile(r"changed by something other than a recorded step: \S+(?: and ([0-9][0-9,]{0,10}) more)?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +86,12 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
 
 def _is_to_parent(link: Link) -> bool:
     return link.source.kind is Model and link.relation == "continued-from"
+
+
+def count_changed(seam: Seam) -> int:
+    """Return how many tensors changed in a gap; 0 if its reason does not say."""
+    found = _CHANGED_TENSORS.match(seam.reason or "")
+    return 0 if found is None else 1 + int((found[1] or "0").replace(",", ""))
 
 
 def find_shortfall(own: Claims, root: bytes, run: RecordedRun, weighed: WeighedReplay) -> Shortfall | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import cast
 
@@ -24,24 +23,12 @@ from glasslog.predicates.examiner_results import (
 )
 from glasslog.text.sentences import say
 
-_NAMES_MAX = 8  # in one sentence
 _REPRODUCED = ("exact", "within-tolerance")
 
 
 def name_work(work: LoggedWork) -> str:
     """Return a work's logged name with its version and author."""
     return name_side(NamedSide(work.name, work.author, work.version))
-
-
-def join_names(names: Sequence[str]) -> str:
-    """Return the first names, and count the others."""
-    shown, left = ", ".join(names[:_NAMES_MAX]), len(names) - _NAMES_MAX
-    return say("model.card.and", names=shown, count=left) if left > 0 else shown
-
-
-def name_works(works: Sequence[LoggedWork]) -> str:
-    """Return the names of several works."""
-    return join_names([name_work(work) for work in works])
 
 
 def name_pair(finding: WeighedFinding) -> dict[str, str]:

@@ -1,6 +1,6 @@
 """Collect and weigh the findings and replays that concern one model or dataset (disputes.md).
 
-The verdict of ``verify``, the custody rules, the flags and the headline all take their results from here. The
+The verdict of ``verify``, the custody rules, the flags and the answer all take their results from here. The
 explorer's ``claims/result-weighing.ts`` decides the same.
 """
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 QUOTED_MAX = 4  # results about one work by each author who is no examiner
 PUBLISHERS_ACCUSATIONS_MAX = 16
-EARLIER_VERSIONS_MAX = 4  # whose adverse results a headline mentions
+EARLIER_VERSIONS_MAX = 4  # whose adverse results an answer mentions
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +93,7 @@ def weigh_results(claims: Claims, work: LoggedWork, card_bases: Collection[bytes
     return _Weighing(claims, work, card_bases).finish()
 
 
-def weigh_for_headline(claims: Claims, model: LoggedWork) -> WeighedResults:
+def weigh_for_answer(claims: Claims, model: LoggedWork) -> WeighedResults:
     """Like ``weigh_results``, and add its watermark's tests, publishers' accusations and its earlier versions."""
     weighing = _Weighing(claims, model, ())
     weighing.add_mentioned()

@@ -7,7 +7,9 @@ from dataclasses import dataclass
 
 from glasslog.audit.report import Verdict
 from glasslog.claims.assessment.answer.other_claims import list_other_claims
+from glasslog.claims.assessment.answer.profile_gaps import list_profile_gaps
 from glasslog.claims.assessment.answer.reason_rows import describe_remaining_release, list_failed_rules, list_reasons
+from glasslog.claims.assessment.answer.result_details import ResultDetails, list_detailed_works
 from glasslog.claims.assessment.answer.result_rows import ResultRows, list_tested_works
 from glasslog.claims.assessment.answer.rows import AnswerItem, ModelAnswer, RowKey, State, make_item, make_row
 from glasslog.claims.assessment.answer.source_rows import (
@@ -17,7 +19,15 @@ from glasslog.claims.assessment.answer.source_rows import (
     list_unstated,
 )
 from glasslog.claims.assessment.answer.training_row import TrainingRow
+from glasslog.claims.assessment.answer.verbose_items import (
+    date_unclaimed,
+    describe_search,
+    list_operations,
+    list_other_evaluations,
+    list_unweighed_checks,
+)
 from glasslog.claims.assessment.answer.work_names import WorkNames, format_title
+from glasslog.claims.assessment.compliance_profiles import Requirement, RequirementResult
 from glasslog.claims.assessment.model_cards import Card
 from glasslog.claims.assessment.model_state import ExaminedModel
 from glasslog.claims.assessment.training_summary import Training
@@ -38,12 +48,14 @@ class ModelFacts:
         terms: The licences and terms of use in that lineage.
         training: The stages in that lineage.
         cards: Its cards (Q16).
+        documented: The requirements of the reader's profile, if it gave one (Q10).
     """
 
     examined: ExaminedModel
     terms: Mapping[bytes, Terms]
     training: Training
     cards: Sequence[Card]
+    documented: Sequence[tuple[Requirement, RequirementResult]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +71,9 @@ class Caveats:
     as_of: int | None
 
 
-def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts, caveats: Caveats) -> ModelAnswer:
+def write_answer(
+    claims: Claims, judgement: Judgement, facts: ModelFacts, caveats: Caveats, *, verbose: bool
+) -> ModelAnswer:
     """Return the answer about a model that the log has attestations or findings about.
 
     The facts are complete: an assessment stops with an error if a limit would leave out an entry that can flag it.
@@ -67,37 +81,48 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts, caveat
     examined = facts.examined
     model, lineage, flags = examined.model, examined.lineage, examined.flags
     sources = DeclaredSources(lineage, facts.training)
-    names = WorkNames(model, [*sources.list_works(), *list_tested_works(model, examined.results)])
-    results = ResultRows(claims, model, examined.results, names)
-    training = TrainingRow(claims, model, lineage, examined.results)
+    works = [*sources.list_works(), *list_tested_works(model, examined.results)]
+    if verbose:
+        works += list_detailed_works(claims, model, examined.results)
+    names = WorkNames(model, works, verbose=verbose)
+    details = ResultDetails(claims, examined.results, names, judgement.report.date) if verbose else None
+    results = ResultRows(claims, model, examined.results, names, details)
+    training = TrainingRow(claims, model, lineage, examined.results, verbose=verbose)
     cards = {card.key: card for card in facts.cards}
 
     flagging = {index for flag in flags for index in flag.indices}
-    other_claims = list_other_claims(claims, model, lineage, flagging)
+    other_claims = list_other_claims(claims, model, lineage, flagging, verbose=verbose)
     of_same_weights = {index for item in other_claims for index in item.indices}
-    reasons = list_reasons(claims, flags, results, of_same_weights)
+    reasons = list_reasons(claims, flags, results, of_same_weights, verbose=verbose)
     reasons += describe_remaining_release(claims, model, flags)
     unstated: list[AnswerItem] = []
     if model.author is None:
         reasons.append(make_item([say("answer.why.unclaimed")]))
     else:
         unstated = list_unstated(lineage, sources, cards, facts.terms, facts.training, has_run=training.has_run)
+        unstated += list_profile_gaps(facts.documented, lineage, judgement, verbose=verbose)
     state = examined.state.doubting(caveats.doubts).state
     if state == "unknown":
         reasons += [make_item([doubt]) for doubt in caveats.doubts]
-    failed_rules, failed_names = list_failed_rules(judgement, flags)
+    failed_rules, failed_names = list_failed_rules(judgement, flags, verbose=verbose)
 
     rows: dict[RowKey, list[AnswerItem]] = {
         "why": reasons,
         "rules": failed_rules,
         "other-claims": other_claims,
-        "made-from": [*sources.describe(names), *describe_data_summary(claims, sources, cards["data"])],
+        "made-from": [*sources.describe(names), *describe_data_summary(claims, sources, cards["data"], names)],
         "training": training.describe(),
         "tests": results.list_tests(),
         "evaluation": describe_evaluation(claims, cards["result"]),
         "statements": results.list_statements(),
         "not-stated": unstated,
     }
+    if verbose:
+        rows["made-from"] += list_operations(lineage)
+        rows["evaluation"] += list_other_evaluations(claims, lineage, cards["result"])
+        rows["statements"] += list_unweighed_checks(claims, lineage)
+        if model.author is None:
+            rows["why"] += date_unclaimed(claims, judgement.report, model.digest)
     return ModelAnswer(
         state,
         _write_heading(state, _name_model(model), judgement, caveats, failed_names),
@@ -106,7 +131,9 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts, caveat
     )
 
 
-def write_unknown(judgement: Judgement, root: bytes, caveats: Caveats, *, is_pinned: bool) -> ModelAnswer:
+def write_unknown(
+    claims: Claims, judgement: Judgement, root: bytes, caveats: Caveats, *, is_pinned: bool, verbose: bool
+) -> ModelAnswer:
     """Return the answer if the log is broken or was not read completely, or has at most pins of the weights."""
     report = judgement.report
     if report.verdict is Verdict.BROKEN:
@@ -116,6 +143,10 @@ def write_unknown(judgement: Judgement, root: bytes, caveats: Caveats, *, is_pin
     else:
         reasons = [make_item([say("answer.unknown.pinned" if is_pinned else "answer.why.nothing")])]
         reasons += [make_item([doubt]) for doubt in caveats.doubts]
+        if verbose and is_pinned:
+            reasons.append(make_item([say("pin.limits")]))
+        elif verbose:
+            reasons += describe_search(claims, report, root)
     heading = _write_heading("unknown", LoggedWork.of(root, None).name, judgement, caveats, ())
     return ModelAnswer("unknown", heading, (make_row("why", reasons),), say("answer.caveat"))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from glasslog.claims.assessment.answer.rows import AnswerItem, count_others, make_item
+from glasslog.claims.assessment.answer.rows import AnswerItem, choose_limit, count_others, make_item
 from glasslog.claims.assessment.answer.work_names import format_title
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.root_commitments import group_commitments, only_dates
@@ -21,7 +21,7 @@ _CLAIMS_MAX = 2
 
 
 def list_other_claims(
-    claims: Claims, model: LoggedWork, lineage: Lineage, flagging: Collection[int]
+    claims: Claims, model: LoggedWork, lineage: Lineage, flagging: Collection[int], *, verbose: bool
 ) -> list[AnswerItem]:
     """Return the first claim on the weights if it is another author's, and then the others that the reader weighs.
 
@@ -45,7 +45,7 @@ def list_other_claims(
             if works:
                 found.append((works, is_earlier))
 
-    shown = found[:_CLAIMS_MAX]
+    shown = found[: choose_limit(_CLAIMS_MAX, verbose=verbose)]
     items = [
         _describe_claim(claims, model.digest, works, flagging, is_earlier=is_earlier) for works, is_earlier in shown
     ]

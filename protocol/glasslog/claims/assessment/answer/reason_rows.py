@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from glasslog.claims.assessment.answer.result_rows import ResultRows
-from glasslog.claims.assessment.answer.rows import QUOTED_MAX, AnswerItem, Candidate, count_others, make_item, select
+from glasslog.claims.assessment.answer.rows import (
+    QUOTED_MAX,
+    AnswerItem,
+    Candidate,
+    choose_limit,
+    count_others,
+    list_items,
+    make_item,
+    select,
+)
 from glasslog.claims.assessment.answer.work_names import format_title
 from glasslog.claims.assessment.model_cards import Notice
 from glasslog.claims.index.attestation_index import Claims
@@ -34,7 +43,7 @@ _FLAG_OF_RULE = {
 
 
 def list_reasons(
-    claims: Claims, flags: Sequence[Notice], results: ResultRows, of_same_weights: Collection[int]
+    claims: Claims, flags: Sequence[Notice], results: ResultRows, of_same_weights: Collection[int], *, verbose: bool
 ) -> list[AnswerItem]:
     """Return the reasons for the flags. Every kind of flag has its own places, so no kind can displace another.
 
@@ -43,7 +52,7 @@ def list_reasons(
     kinds = list(dict.fromkeys(flag.kind for flag in flags))
     kinds.sort(key=lambda kind: kind != "withdrawn")  # that one decides the state
 
-    reasons: list[AnswerItem] = []
+    reasons: list[Candidate] = []
     others = 0
     for kind in kinds:
         if kind in ("evidence", "lead"):
@@ -54,10 +63,10 @@ def list_reasons(
             candidates = []
         if not candidates:
             candidates = [_describe_flag(claims, flag, of_same_weights) for flag in flags if flag.kind == kind]
-        items, left = select(candidates, _REASONS_MAX)
-        reasons += items
+        chosen, left = select(candidates, choose_limit(_REASONS_MAX, verbose=verbose))
+        reasons += chosen
         others += left
-    return [*reasons, *count_others(others)]
+    return [*list_items(reasons), *count_others(others)]
 
 
 def describe_remaining_release(claims: Claims, model: LoggedWork, flags: Sequence[Notice]) -> list[AnswerItem]:
@@ -92,7 +101,9 @@ def _describe_flag(claims: Claims, flag: Notice, of_same_weights: Collection[int
     return Candidate(cause.author, make_item(sentences, flag.indices))
 
 
-def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[list[AnswerItem], list[str]]:
+def list_failed_rules(
+    judgement: Judgement, flags: Sequence[Notice], *, verbose: bool
+) -> tuple[list[AnswerItem], list[str]]:
     """Return the critical and major rules that fail for another reason than a flag, and all their names."""
     failed: list[AnswerItem] = []
     names: list[str] = []
@@ -105,7 +116,7 @@ def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[li
             sentence = say("answer.rule", fact=new[0].line.rstrip("."), rule=result.rule.name)
             failed.append(make_item([sentence], new[0].indices))
             names.append(result.rule.name)
-    shown = failed[:_RULES_MAX]
+    shown = failed[: choose_limit(_RULES_MAX, verbose=verbose)]
     return [*shown, *count_others(len(failed) - len(shown))], names
 
 

@@ -5,13 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import cast
 
-from glasslog.claims.assessment.answer.rows import QUOTED_MAX, AnswerItem, Candidate, count_others, make_item, select
-from glasslog.claims.assessment.answer.work_names import NAMES_MAX, WorkNames, format_title
-from glasslog.claims.assessment.source_names import list_names
+from glasslog.claims.assessment.answer.result_details import ResultDetails
+from glasslog.claims.assessment.answer.rows import (
+    QUOTED_MAX,
+    AnswerItem,
+    Candidate,
+    choose_limit,
+    count_others,
+    list_items,
+    make_item,
+    select,
+)
+from glasslog.claims.assessment.answer.shown_results import is_claim, is_explained, list_opposed, list_shown_findings
+from glasslog.claims.assessment.answer.work_names import WorkNames, format_title
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding, marks_records
-from glasslog.claims.disputes.headline import list_opposed, list_shown_findings
-from glasslog.claims.disputes.headline_points import is_claim, is_explained
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_sentences import explain_weight
 from glasslog.claims.disputes.result_weighing import WeighedResults
@@ -45,9 +53,21 @@ def list_tested_works(model: LoggedWork, results: WeighedResults) -> Iterator[Lo
 
 
 class ResultRows:
-    """Words the weighed results about one model. Each result appears in one row only."""
+    """Words the weighed results about one model. Each result appears in one row only.
 
-    def __init__(self, claims: Claims, model: LoggedWork, results: WeighedResults, names: WorkNames) -> None:
+    ``details`` is None unless the answer is verbose.
+    """
+
+    def __init__(
+        self,
+        claims: Claims,
+        model: LoggedWork,
+        results: WeighedResults,
+        names: WorkNames,
+        details: ResultDetails | None,
+    ) -> None:
+        self._details = details
+        self._verbose = details is not None
         self._claims = claims
         self._model = model
         self._results = results
@@ -60,7 +80,7 @@ class ResultRows:
         """Return the links of one grade that flag the model, those about the model itself first."""
         links = [each for each in self._findings if each.flags and each.grade == grade]
         links.sort(key=lambda link: link.work is not self._model)
-        return [Candidate(link.claim.author, self._describe_flagging_link(link)) for link in links]
+        return [self._make_candidate(link, self._describe_flagging_link(link)) for link in links]
 
     def list_divergences(self) -> list[Candidate]:
         """Return the diverged replays that flag the model."""
@@ -71,10 +91,10 @@ class ResultRows:
             sentences = [self._describe_divergence(replay), *self._mark_former(replay)]
             opposed = [each for exact in replay.opposed for each in exact]
             if opposed:
-                examiners = _join_authors([each.author for each in opposed])
+                examiners = self._names.join_distinct(each.author for each in opposed)
                 sentences.append(say("answer.disagree.replay", names=examiners))
             indices = [replay.claim.index, *(each.index for each in opposed)]
-            candidates.append(Candidate(replay.claim.author, make_item(sentences, indices)))
+            candidates.append(self._make_candidate(replay, make_item(sentences, indices)))
         return candidates
 
     def _describe_flagging_link(self, link: WeighedFinding) -> AnswerItem:
@@ -84,7 +104,9 @@ class ResultRows:
             sentences.append(say("answer.link.first", name=self._names.name(link.earlier)))
         opposed = [each.claim for each in list_opposed(self._results, link)]
         if opposed:
-            sentences.append(say("answer.disagree.link", names=_join_authors([each.author for each in opposed])))
+            sentences.append(
+                say("answer.disagree.link", names=self._names.join_distinct(each.author for each in opposed))
+            )
         sentences += self._mark_former(link)
         sentences += self._list_caveats(link)
         return make_item(sentences, [link.claim.index, *(each.index for each in opposed)])
@@ -102,9 +124,9 @@ class ResultRows:
         ]
         tests.sort(key=_rank_test)
         candidates = [self._describe_replay(each) for each in self._list_other_replays() if not is_claim(each)]
-        candidates += [Candidate(test.claim.author, self._describe_test(test)) for test in tests]
-        items, others = select(candidates, _TESTS_MAX)
-        return [*items, *count_others(others)]
+        candidates += [self._make_candidate(test, self._describe_test(test)) for test in tests]
+        chosen, others = select(candidates, choose_limit(_TESTS_MAX, verbose=self._verbose))
+        return [*list_items(chosen), *count_others(others)]
 
     def _describe_test(self, test: WeighedFinding) -> AnswerItem:
         values = self._name_pair(test)
@@ -134,10 +156,10 @@ class ResultRows:
             if isinstance(statement, WeighedReplay):
                 candidates.append(self._describe_replay(statement))
             else:
-                candidates.append(Candidate(statement.claim.author, self._describe_statement(statement)))
-        items, others = select(candidates, _STATEMENTS_MAX)
-        items.sort(key=lambda item: item.indices)  # a reply reads best after what it replies to
-        return [*items, *count_others(others + len(self._results.unread))]
+                candidates.append(self._make_candidate(statement, self._describe_statement(statement)))
+        chosen, others = select(candidates, choose_limit(_STATEMENTS_MAX, verbose=self._verbose))
+        chosen.sort(key=lambda candidate: candidate.item.indices)  # a reply reads best after what it replies to
+        return [*list_items(chosen), *count_others(others + len(self._results.unread))]
 
     def _rank_statement(self, statement: WeighedFinding | WeighedReplay) -> tuple[bool, bool, int]:
         is_favourable = statement.outcome in ("not-linked", "exact", "within-tolerance")
@@ -162,6 +184,11 @@ class ResultRows:
         return make_item([*sentences, *self._mark_former(finding)], [finding.claim.index])
 
     # --- sentences that several rows share ---
+
+    def _make_candidate(self, result: WeighedFinding | WeighedReplay, item: AnswerItem) -> Candidate:
+        if self._details is None:
+            return Candidate(result.claim.author, item)
+        return Candidate(result.claim.author, item, self._details.describe(result))
 
     def _name_pair(self, finding: WeighedFinding) -> dict[str, str]:
         is_of_records = marks_records(finding.key)
@@ -219,7 +246,7 @@ class ResultRows:
         sentences = [say(f"answer.replay.claimed.{outcome}", author=author, run=run)]
         sentences += self._mark_former(replay)
         sentences += explain_weight(replay)
-        return Candidate(author, make_item(sentences, [replay.claim.index]))
+        return self._make_candidate(replay, make_item(sentences, [replay.claim.index]))
 
     def _describe_divergence(self, replay: WeighedReplay) -> str:
         run = format_title(replay.run.predicate.name)
@@ -234,7 +261,3 @@ class ResultRows:
 def _rank_test(test: WeighedFinding) -> tuple[bool, bool, bool]:
     is_settled = test.weight in (Weight.DECLARED, Weight.REPLACED)
     return is_settled, test.grade != "evidence", not test.is_link
-
-
-def _join_authors(authors: list[str]) -> str:
-    return list_names(list(dict.fromkeys(authors)), NAMES_MAX)

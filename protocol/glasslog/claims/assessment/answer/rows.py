@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
 from glasslog.text.sentences import say
@@ -15,6 +15,7 @@ type RowKey = Literal[
 ]
 
 QUOTED_MAX = 200  # characters of an author's own words
+VERBOSE_MAX = 100  # items or names in one list of a verbose answer (AN10)
 _INDICES_MAX = 4  # of one item
 
 
@@ -59,12 +60,33 @@ class ModelAnswer:
             rows.append({"key": row.key, "label": row.label, "items": items})
         return {"state": self.state, "heading": self.heading, "rows": rows, "caveat": self.caveat}
 
+    def list_additions(self, shorter: ModelAnswer) -> tuple[AnswerRow, ...]:
+        """Return the rows with only those items that a shorter form of this answer lacks."""
+        shown = {(row.key, item.text) for row in shorter.rows for item in row.items}
+        rows: list[AnswerRow] = []
+        for row in self.rows:
+            items = tuple(item for item in row.items if (row.key, item.text) not in shown)
+            if items:
+                rows.append(replace(row, items=items))
+        return tuple(rows)
+
 
 class Candidate(NamedTuple):
-    """An item that competes for a place in a row, with the author on whose word it rests."""
+    """An item that competes for a place in a row, with the author on whose word it rests.
+
+    ``details`` are the items that follow it in a verbose answer.
+    """
 
     author: str
     item: AnswerItem
+    details: Sequence[AnswerItem] = ()
+
+
+def choose_limit(usual: int, *, verbose: bool) -> int:
+    """Return how many items or names a list has room for."""
+    if verbose:
+        return VERBOSE_MAX
+    return usual
 
 
 def make_item(sentences: Iterable[str], indices: Iterable[int] = ()) -> AnswerItem:
@@ -78,8 +100,8 @@ def make_row(key: RowKey, items: Iterable[AnswerItem]) -> AnswerRow:
     return AnswerRow(key, say(f"answer.row.{key}"), tuple(items))
 
 
-def select(candidates: Sequence[Candidate], most: int) -> tuple[list[AnswerItem], int]:
-    """Return at most ``most`` different items in their given order, and the number of the others.
+def select(candidates: Sequence[Candidate], most: int) -> tuple[list[Candidate], int]:
+    """Return at most ``most`` different candidates in their given order, and the number of the others.
 
     The candidates come strongest first. Every author gets one place before any gets a second, so that nobody can
     displace another's item by logging many.
@@ -96,7 +118,18 @@ def select(candidates: Sequence[Candidate], most: int) -> tuple[list[AnswerItem]
         earlier_items[candidate.author] += 1
 
     places = sorted(place for _, place in sorted(turns)[:most])
-    return [ranked[place].item for place in places], len(ranked) - len(places)
+    return [ranked[place] for place in places], len(ranked) - len(places)
+
+
+def list_items(candidates: Iterable[Candidate]) -> list[AnswerItem]:
+    """Return each candidate's item, followed by those of its details that no earlier candidate has."""
+    items: list[AnswerItem] = []
+    told: set[str] = set()
+    for candidate in candidates:
+        items.append(candidate.item)
+        items += [detail for detail in candidate.details if detail.text not in told]
+        told.update(detail.text for detail in candidate.details)
+    return items
 
 
 def count_others(count: int) -> list[AnswerItem]:

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import cast
 
 from glasslog.claims.assessment.answer.rows import AnswerItem, format_count, make_item
-from glasslog.claims.assessment.answer.work_names import NAMES_MAX, WorkNames, find_source_work, format_title
+from glasslog.claims.assessment.answer.work_names import WorkNames, find_source_work, format_title
 from glasslog.claims.assessment.model_cards import Card, find_right, list_bases, list_data
-from glasslog.claims.assessment.source_names import Source, find_dataset, find_pin, list_names
+from glasslog.claims.assessment.source_names import Source, find_dataset, find_pin
 from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim
@@ -69,7 +69,7 @@ class DeclaredSources:
         for role, sources in self._list_groups():
             phrases = list(dict.fromkeys(self._describe_source(source, names) for source in sources))
             if phrases:
-                sentence = say(f"answer.made.{role}", names=list_names(phrases, NAMES_MAX), count=len(phrases))
+                sentence = say(f"answer.made.{role}", names=names.join_distinct(phrases), count=len(phrases))
                 items.append(make_item([sentence], sorted(source.index for source in sources)))
         return items
 
@@ -106,7 +106,9 @@ class DeclaredSources:
         return say("answer.source.facts", name=name, facts=", ".join(facts))
 
 
-def describe_data_summary(claims: Claims, sources: DeclaredSources, data_card: Card) -> list[AnswerItem]:
+def describe_data_summary(
+    claims: Claims, sources: DeclaredSources, data_card: Card, names: WorkNames
+) -> list[AnswerItem]:
     """Return the data of the author's summary of training data, if no run names any (Q16)."""
     if sources.data:
         return []
@@ -115,8 +117,7 @@ def describe_data_summary(claims: Claims, sources: DeclaredSources, data_card: C
         for source in summary.predicate.sources:
             named = [format_title(name_resource(dataset)) for dataset in source.datasets]
             phrases += named or [say(f"model.source.{source.category}")]
-        names = list_names(list(dict.fromkeys(phrases)), NAMES_MAX)
-        return [make_item([say("answer.made.summary", names=names)], [summary.index])]
+        return [make_item([say("answer.made.summary", names=names.join_distinct(phrases))], [summary.index])]
     return []
 
 

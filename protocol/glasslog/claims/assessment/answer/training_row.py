@@ -4,13 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.claims.assessment.answer.rows import AnswerItem, Candidate, count_others, format_count, make_item, select
+from glasslog.claims.assessment.answer.result_details import explain_inability
+from glasslog.claims.assessment.answer.rows import (
+    QUOTED_MAX,
+    VERBOSE_MAX,
+    AnswerItem,
+    Candidate,
+    choose_limit,
+    count_others,
+    format_count,
+    list_items,
+    make_item,
+    select,
+)
 from glasslog.claims.assessment.answer.work_names import format_title
-from glasslog.claims.assessment.model_summary import list_own_runs
+from glasslog.claims.assessment.source_names import list_own_runs
 from glasslog.claims.disputes.examiners import Weight
-from glasslog.claims.disputes.headline import match_replays
-from glasslog.claims.disputes.headline_points import ReplayedRun, count_changed
-from glasslog.claims.disputes.replay_coverage import RecordedRun, list_recorded_runs, relies_on_conversion
+from glasslog.claims.disputes.replay_coverage import (
+    RecordedRun,
+    Shortfall,
+    count_changed,
+    find_shortfall,
+    list_recorded_runs,
+    relies_on_conversion,
+)
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.result_sentences import describe_replay
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.lineage.declared_bases import LoggedWork
@@ -18,6 +37,7 @@ from glasslog.claims.lineage.lineage import Lineage
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam
+from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
 
 _BREAKS_MAX = 2  # runs
@@ -31,7 +51,10 @@ class TrainingRow:
     A break is shown for its author's earlier models too (DS5).
     """
 
-    def __init__(self, claims: Claims, model: LoggedWork, lineage: Lineage, results: WeighedResults) -> None:
+    def __init__(
+        self, claims: Claims, model: LoggedWork, lineage: Lineage, results: WeighedResults, *, verbose: bool
+    ) -> None:
+        self._verbose = verbose
         self._own = claims.effective().everyone.by(model.author or "")
         self._model = model
         self._results = results
@@ -47,13 +70,13 @@ class TrainingRow:
     def describe(self) -> list[AnswerItem]:
         """Return the recorded steps, the breaks and the replays."""
         if not self._own_runs:
-            return self._list_breaks()
+            return [*self._list_breaks(), *self._list_replays_of_sources()]
         items = [self._describe_steps(), *self._list_breaks(), *self._list_replays()]
         counted = [replay for replay in self._results.replays if replay.weight is Weight.COUNTS]
         is_replayed = any(replay.run.digest(HEAD) in self._own_heads for replay in counted)
         if not is_replayed:
             items.append(make_item([say("answer.training.no-replay")]))
-        return items
+        return [*items, *self._list_replays_of_sources()]
 
     def _is_own(self, run: RecordedRun) -> bool:
         return run.claim.digest(HEAD) in self._own_heads
@@ -73,10 +96,12 @@ class TrainingRow:
         broken = [run for run in self._runs if run.gaps or run.unlinked]
         # The largest change is shown, so that small ones cannot hide it.
         broken.sort(key=lambda run: (-_count_most_changed(run), run.claim.index))
-        items = [self._describe_break(run) for run in broken[:_BREAKS_MAX]]
-        return [*items, *count_others(len(broken) - len(items))]
+        shown = broken[: choose_limit(_BREAKS_MAX, verbose=self._verbose)]
+        items = list_items(self._describe_break(run) for run in shown)
+        return [*items, *count_others(len(broken) - len(shown))]
 
-    def _describe_break(self, run: RecordedRun) -> AnswerItem:
+    def _describe_break(self, run: RecordedRun) -> Candidate:
+        details: list[AnswerItem] = []
         sentences: list[str] = []
         indices: list[int] = []
         if run.unlinked is not None:
@@ -86,9 +111,15 @@ class TrainingRow:
             segment, seam = max(run.gaps, key=lambda gap: count_changed(gap[1]))
             sentences.append(self._describe_gap(run, seam))
             indices.append(segment.index)
+            if self._verbose and seam.reason:
+                reason = say(
+                    "answer.detail.gap", step=format_count(seam.step), reason=truncate(seam.reason, QUOTED_MAX)
+                )
+                details.append(make_item(self._locate(run, [reason]), [segment.index]))
         if len(run.gaps) > 1:
             sentences.append(say("headline.break.others", count=format_count(len(run.gaps) - 1)))
-        return make_item([*self._locate(run, sentences), say("answer.gap.meaning")], indices)
+        item = make_item([*self._locate(run, sentences), say("answer.gap.meaning")], indices)
+        return Candidate(run.claim.author, item, details)
 
     def _describe_gap(self, run: RecordedRun, seam: Seam) -> str:
         step = format_count(seam.step)
@@ -119,20 +150,46 @@ class TrainingRow:
     # --- replays that count and flag nothing ---
 
     def _list_replays(self) -> list[AnswerItem]:
-        matching = match_replays(self._own, self._model.digest, self._results, self._own_runs)
-        candidates = [self._describe_match(each) for each in matching]
         runs = {run.claim.digest(HEAD): run for run in self._own_runs}
+        accounting: list[Candidate] = []
+        falling_short: list[Candidate] = []
+        unable: list[Candidate] = []
         for replay in self._results.replays:
             run = runs.get(replay.run.digest(HEAD))
-            if run is not None and replay.outcome == "unable" and replay.weight is Weight.COUNTS:
-                author = replay.claim.author
-                sentences = self._locate(run, [say("answer.replay.unable", author=author)])
-                candidates.append(Candidate(author, make_item(sentences, [replay.claim.index])))
-        items, others = select(candidates, _REPLAYS_MAX)
-        return [*items, *count_others(others)]
+            if run is None or replay.weight is not Weight.COUNTS:
+                continue
+            if replay.matches:
+                shortfall = find_shortfall(self._own, self._model.digest, run, replay)
+                group = accounting if shortfall is None else falling_short
+                group.append(self._describe_match(replay, run, shortfall))
+            elif replay.outcome == "unable":
+                unable.append(self._describe_inability(replay, run))
+        candidates = [*accounting, *falling_short, *unable]
+        chosen, others = select(candidates, choose_limit(_REPLAYS_MAX, verbose=self._verbose))
+        return [*list_items(chosen), *count_others(others)]
 
-    def _describe_match(self, replayed: ReplayedRun) -> Candidate:
-        replay, run, shortfall = replayed
+    def _list_replays_of_sources(self) -> list[AnswerItem]:
+        """Return the other runs' replays if the answer is verbose. Each says that it is not about this model."""
+        if not self._verbose:
+            return []
+        candidates: list[Candidate] = []
+        for replay in self._results.replays:
+            is_own = replay.run.digest(HEAD) in self._own_heads
+            if replay.weight is Weight.COUNTS and not replay.flags and not is_own:
+                run = format_title(replay.run.predicate.name)
+                sentence = say("answer.training.in-earlier-run", run=run, told=describe_replay(replay))
+                candidates.append(Candidate(replay.claim.author, make_item([sentence], [replay.claim.index])))
+        chosen, others = select(candidates, VERBOSE_MAX)
+        return [*list_items(chosen), *count_others(others)]
+
+    def _describe_inability(self, replay: WeighedReplay, run: RecordedRun) -> Candidate:
+        author = replay.claim.author
+        item = make_item(self._locate(run, [say("answer.replay.unable", author=author)]), [replay.claim.index])
+        if self._verbose:
+            return Candidate(author, item, explain_inability(replay))
+        return Candidate(author, item)
+
+    def _describe_match(self, replay: WeighedReplay, run: RecordedRun, shortfall: Shortfall | None) -> Candidate:
         author = replay.claim.author
         if shortfall is None:
             sentences = [say("answer.replay.all", author=author)]

@@ -5,20 +5,22 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from glasslog.claims.assessment.answer.rows import choose_limit
 from glasslog.claims.assessment.source_names import CITED, find_pin, list_names
 from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.lineage.lineage import Derivation, Lineage
 from glasslog.text.quoting import quote_name, truncate
 from glasslog.text.sentences import say
 
-NAMES_MAX = 3  # in one list; the rest are counted
+_NAMES_MAX = 3  # in one list; the rest are counted
 _DIGEST_SHOWN = 16  # hexadecimal digits
 
 
 class WorkNames:
     """The names of a model and of the other works that its answer may mention."""
 
-    def __init__(self, model: LoggedWork, others: Iterable[LoggedWork]) -> None:
+    def __init__(self, model: LoggedWork, others: Iterable[LoggedWork], *, verbose: bool) -> None:
+        self._most = choose_limit(_NAMES_MAX, verbose=verbose)
         # The heading names the model's author, so the rows need not.
         self._names = {_identify(model): format_title(model.name, model.version)}
         for work in others:
@@ -34,7 +36,11 @@ class WorkNames:
 
     def join(self, works: Sequence[LoggedWork]) -> str:
         """Return the names of the first works, and count the others."""
-        return list_names([self.name(work) for work in works], NAMES_MAX)
+        return list_names([self.name(work) for work in works], self._most)
+
+    def join_distinct(self, names: Iterable[str]) -> str:
+        """Return the first different ones of these names, and count the others."""
+        return list_names(list(dict.fromkeys(names)), self._most)
 
 
 def format_title(name: str, version: str | None = None) -> str:
