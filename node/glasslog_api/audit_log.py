@@ -41,7 +41,8 @@ class AuditResult:
     """The outcome of an audit. It is truthy only if the log is intact and the trust policy confirms it.
 
     Attributes:
-        verdict: ``intact``, ``broken`` or ``unable`` (incomplete, or not confirmed by the trust policy).
+        verdict: ``intact``, ``broken`` or ``unable`` (incomplete, or not confirmed by the trust policy). It is also
+            ``intact`` where ``to_dict()`` says ``intact-except-withheld``.
         status: The command's exit code: 0 intact, 1 broken, 2 not read completely, 3 unconfirmed.
         summary: The verdict and its cause in one sentence.
         next_step: What to do about it; None if the log is intact.

@@ -53,7 +53,7 @@ Reading = Annotated[
     typer.Option(
         min=1,
         max=3,
-        help="The version of the rules for reading tensors: 1 gives the roots of 0.1.0 and 0.2.0, 2 those of 0.7.0.",
+        help="The version of the rules for reading tensors. An earlier one recomputes a root logged under it.",
     ),
 ]
 Manifest = Annotated[

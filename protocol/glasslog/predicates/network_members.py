@@ -150,8 +150,7 @@ CLOCK_RULE = 1  # O1 of specs/protocol/times.md
 class ValidatorRules(Predicate):
     """Declare the clock rule that a validator votes by. Its latest declaration counts (specs/protocol/times.md, O5).
 
-    A node logs this when it first votes by the rule, and must withdraw it before a downgrade to software without the
-    rule.
+    A validator's node logs this by itself.
     """
 
     NAME = "validator-rules"
