@@ -1,4 +1,4 @@
-"""House style that no linter knows: names, reasons for exceptions, and retired words."""
+"""House style that no linter knows: names, reasons for exceptions, retired words, and a manual without history."""
 
 from __future__ import annotations
 
@@ -6,13 +6,14 @@ import ast
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 
 import pytest
 from citations import list_statements, read_comments
 
-from support.paths import ROOT
+from glasslog_api.version import __version__
+from support.paths import ROOT, SPECS
 
 NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc"}
 RETIRED = re.compile(r'^"""(What|Who|Which|Whether)\b|\b(mend(s|ed)?|(lies|stands) in|by what right|data sets)\b')
@@ -22,6 +23,24 @@ RETIRED_IN_MANUAL = re.compile(
     r"|[Ll]iars?|[Dd]rills?|[Ww]ord sequences?|[Ff]irst weights)\b(?![.-]\w)|^This page (says|lists|describes)"
 )
 CODE_OR_LINK_TARGET = re.compile(r"(`+).+?\1|\]\([^)\s]+\)|<!--.*?-->", re.DOTALL)
+RELEASE_ROW = re.compile(r"^\| (?P<version>\d+\.\d+\.\d+) \| `(?P<commit>\w+)` \|.*", re.MULTILINE)
+# Only these parts of the manual may tell of earlier releases.
+HISTORY_PAGES = ("specs/project/releases/*.md", "specs/project/changelog.md", "specs/protocol/versions.md")
+HISTORY_PASSAGES = {
+    "specs/project/compatibility.md": RELEASE_ROW,
+    "specs/guides/runbooks/upgrade.md": re.compile(rf"from [\d.]+ to {re.escape(__version__)}"),
+    "specs/README.md": re.compile(r"\[[\d.]+\]\(project/releases/[\d.]+md\)"),
+}
+# Other projects whose versions in the manual equal one of glasslog's.
+FOREIGN_VERSION = re.compile(r"(rxnfp|CHGNet|tlog-tiles)`? v?[\d.]+")
+# A model has earlier releases too, so those words alone are no finding.
+HISTORY = re.compile(
+    r"\b(earlier|older|old|previous) (glasslog|(releases?|versions?) of glasslog|readers|spellings?)\b"
+    r"|\b(in|by|under|with) (an |the )?(earlier|older|first) releases?\b(?! (of|by)\b)"
+    r"|\b(earlier|older|old|previous) (releases?|versions?) (wrote|used|accepted|refused|did|could|cannot)\b"
+    r"|(\bglasslog|\bit|\bthey|`) used to\b|\bglasslog (no longer|now)\b|\b(formerly|deprecated)\b",
+    re.IGNORECASE,
+)
 DIRECTIVE = re.compile(
     r"#\s*(?:noqa|type:\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
 )
@@ -53,6 +72,30 @@ def list_python(*folders: str) -> list[Path]:
     return sorted(
         path for folder in folders for path in (ROOT / folder).rglob("*.py") if "node_modules" not in path.parts
     )
+
+
+def read_manual() -> dict[Path, str]:
+    """The text of the README and of each page in ``specs/``, by its path in the checkout."""
+    pages = [ROOT / "README.md", *sorted(SPECS.rglob("*.md"))]
+    return {page.relative_to(ROOT): page.read_text(encoding="utf-8") for page in pages}
+
+
+@cache
+def compile_earlier_releases() -> re.Pattern[str]:
+    """A pattern for the version and the commit of each release but the current one."""
+    table = (SPECS / "project/compatibility.md").read_text(encoding="utf-8")
+    names = list[str]()
+    for row in RELEASE_ROW.finditer(table):
+        if row["version"] == __version__:
+            continue
+        version = re.escape(row["version"])
+        # Without its last part, a version looks like any other number.
+        short = re.escape(row["version"].rpartition(".")[0])
+        names.append(rf"(?<![\d.]){version}(?!\.?\d)")
+        names.append(rf"\b(glasslog|release|since) {short}(?!\.?\d)")
+        names.append(row["commit"])
+    assert names, "compatibility.md has no table of releases"
+    return re.compile("|".join(names), re.IGNORECASE)
 
 
 def list_functions(module: Module) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
@@ -100,6 +143,18 @@ def find_retired_words_in_page(source: str) -> Iterator[str]:
             yield f"{number}: {found[0]}"
 
 
+def find_history_in_page(page: Path, source: str) -> Iterator[str]:
+    """The name of an earlier release, or words that tell what one did, also in code blocks."""
+    if any(page.full_match(pattern) for pattern in HISTORY_PAGES):
+        return
+    text = FOREIGN_VERSION.sub("", source)
+    if passage := HISTORY_PASSAGES.get(page.as_posix()):
+        text = passage.sub("", text)
+    for number, line in enumerate(text.splitlines(), 1):
+        if found := compile_earlier_releases().search(line) or HISTORY.search(line):
+            yield f"{number}: {found[0]}"
+
+
 FOLDERS_BY_CHECK: dict[Check, tuple[str, ...]] = {
     find_unreasoned: PYTHON_FOLDERS,
     find_asserting_judge: ("protocol",),
@@ -126,9 +181,13 @@ def test_python_files_keep_the_style(findings: dict[Check, list[str]], check: Ch
 
 
 def test_manual_uses_the_standard_vocabulary() -> None:
-    pages = [ROOT / "README.md", *sorted((ROOT / "specs").rglob("*.md"))]
-    texts = {page.relative_to(ROOT): page.read_text(encoding="utf-8") for page in pages}
+    texts = read_manual()
     assert [f"{page}:{found}" for page, text in texts.items() for found in find_retired_words_in_page(text)] == []
+
+
+def test_manual_does_not_tell_of_earlier_releases() -> None:
+    texts = read_manual()
+    assert [f"{page}:{found}" for page, text in texts.items() for found in find_history_in_page(page, text)] == []
 
 
 def test_modules_are_named_for_what_they_do() -> None:
@@ -155,6 +214,41 @@ def test_planted_fault_is_found(check: Check, planted: str) -> None:
 @pytest.mark.parametrize("planted", ["Run `glasslog`.\nThe key lies in the `vault`.\n", "## Data sets\n"])
 def test_planted_fault_in_a_page_is_found(planted: str) -> None:
     assert list(find_retired_words_in_page(planted))
+
+
+@pytest.mark.parametrize(
+    ("page", "planted"),
+    [
+        ("README.md", "Stores had no checksums before 0.8.0."),
+        ("README.md", "```sh\npip install glasslog==0.7.0\n```"),
+        ("README.md", "Since 0.7, a kit has the field `job`."),
+        ("README.md", "Check out `e0ebf7c3c` for the baseline."),
+        ("README.md", "This was slower in earlier releases."),
+        ("README.md", "Older versions wrote no such field."),
+        ("README.md", "Old readers skip this field."),
+        ("README.md", "`publish` used to keep only the last base."),
+        ("specs/README.md", "The explorer came with 0.2.0."),
+        ("specs/project/compatibility.md", "Only 0.1.0 has no `--version`."),
+        ("specs/guides/runbooks/upgrade.md", "0.8.0 cannot open that store again."),
+    ],
+)
+def test_planted_history_in_a_page_is_found(page: str, planted: str) -> None:
+    assert list(find_history_in_page(Path(page), planted))
+
+
+@pytest.mark.parametrize(
+    ("page", "fine"),
+    [
+        ("README.md", f"Install glasslog {__version__}, libp2p 0.8.1 and `rxnfp` 0.1.0 on 10.0.1.0."),
+        ("README.md", "An earlier release by the author has this version, and its key can no longer write."),
+        ("README.md", "A store of version 7 is migrated. No GPU was used to test this."),
+        ("specs/project/releases/0.9.0.md", "`publish` used to keep only the last base, as in 0.8.0."),
+        ("specs/project/compatibility.md", "| 0.8.0 | `e0ebf7c3` | the last release |"),
+        ("specs/guides/runbooks/upgrade.md", f"This page goes from 0.8.0 to {__version__}."),
+    ],
+)
+def test_other_versions_and_the_pages_about_releases_are_left_alone(page: str, fine: str) -> None:
+    assert not list(find_history_in_page(Path(page), fine))
 
 
 @pytest.mark.parametrize(
