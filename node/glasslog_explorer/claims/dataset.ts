@@ -2,24 +2,24 @@
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
-import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
-import { buildAnswer } from "./answers.ts";
-import { type Artifact, artifactKey, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import { writeDatasetAnswer } from "./answer/model-answer.ts";
+import { writeWithinLimits } from "./answer/rows.ts";
+import { type Artifact, artifactKey, asShown, authorOf } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, filterKinds } from "./claim.ts";
+import { type Claim, distinct, filterKinds } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, describeFamily, listIndices } from "./family.ts";
 import type { Relative } from "./family-tree.ts";
-import { formatDate, joinSentences, resourceName } from "./formatting.ts";
+import { formatDate, joinSentences, resourceName, sentenceKey } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
-import { passesOnContents, trace } from "./lineage.ts";
-import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { describeObjections } from "./status.ts";
+import { passesOnContents } from "./lineage.ts";
+import { toAuthor } from "./publishers.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
 import type { Answer, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
+import { examineClaim } from "./work-state.ts";
 
 type DatasetClaim = Claim<"dataset:v1">;
 
@@ -34,36 +34,37 @@ const CONTACT = /^(?:mailto:[\w.+-]+@[\w-]+(?:\.[\w-]+)+|https:\/\/[\w.:-]+(?:[/
 export async function describeDataset(
   finder: Finder,
   digest: Uint8Array,
-  log: Log,
   requested?: string,
 ): Promise<DatasetPage | MissingClaim | null> {
-  const [claims, publisher] = [new Claims(finder), await toAuthor(finder, requested)];
+  const claims = new Claims(finder);
+  const publisher = await toAuthor(finder, requested);
   const [found] = await Promise.all([findRequested(claims, "dataset", digest, publisher), claims.cover()]);
   const part = asShown(found);
-  const competing = await describeClaims(claims, part, authorOf(part) ?? undefined);
   if (publisher !== undefined && authorOf(part) !== publisher) {
-    return competing.claims.length
-      ? { publisher, competing, isCut: claims.isCut }
-      : describeDataset(finder, digest, log);
+    const competing = await describeClaims(claims, part, authorOf(part) ?? undefined);
+    return competing.claims.length ? { publisher, competing, isCut: claims.isCut } : describeDataset(finder, digest);
   }
   const [first] = filterKinds(part.stated ?? [], "dataset:v1");
   if (first === undefined) return null;
-  const [answers, lineage] = await Promise.all([answerQuestions(claims.within(), part, first), trace(claims, found)]);
-  const { warnings, notes } = await describeObjections(claims, log, lineage, toTrustedAs(requested, first.author));
+
+  const examined = await examineClaim(claims, found, requested);
+  const answers = await answerQuestions(claims.within(), part, first);
+  const limited = await writeWithinLimits((room) => writeDatasetAnswer(claims, examined, room));
+  const { thing, state, name, competing, warnings, all, lineage } = examined;
   const up = buildAncestorTree(lineage);
-  const all = new Set([
-    ...[...answers, ...warnings, ...notes, ...listClaimIndices(competing)].flatMap((citation) => citation.indices),
-    ...listIndices(up),
-  ]);
-  const indices = [...all].sort((index, other) => index - other);
+  const cited = [...answers, ...all.flags, ...all.notes, ...listClaimIndices(competing)];
+  const indices = new Set([...cited.flatMap((each) => each.indices), ...listIndices(up)]);
   return {
-    thing: toArtifactRef(part),
+    thing,
+    state,
+    name,
     competing,
     warnings,
-    notes,
+    notes: all.notes,
+    ...limited,
     answers,
     up,
-    indices,
+    indices: [...indices].sort((index, other) => index - other),
     isCut: claims.isCut,
   };
 }
@@ -119,7 +120,8 @@ export async function findContact(finder: Finder, entry: Entry): Promise<{ uri: 
 
 /** The log does not know who owns data, so the terms of the claim's author are kept apart from all others'. */
 async function answerQuestions(claims: Claims, part: Artifact, first: DatasetClaim): Promise<Answer[]> {
-  const [licences, rights] = await Promise.all([describeLicences(claims, part), listRights(claims, part)]);
+  const licences = describeLicences(claims, part);
+  const rights = await listRights(claims, part);
   const grants = rights.map((claim) => {
     const grant = describeGrant(part, claim);
     return { ...grant, sentence: joinSentences(grant.sentence, summarizeClaim(claim)) };
@@ -130,8 +132,7 @@ async function answerQuestions(claims: Claims, part: Artifact, first: DatasetCla
     stated.flatMap((dataset) =>
       [describe(dataset) ?? []].flat().map((sentence) => ({ sentence, indices: [dataset.index] })),
     );
-  const ask = (question: Sentence, sentences: CitedSentence[]) =>
-    buildAnswer(question, sentences, claims.isCut, LISTED);
+  const ask = (question: Sentence, sentences: CitedSentence[]) => buildAnswer(question, sentences, claims.isCut);
   return [
     ask(say("site.claims.data.source"), describeOrigin(part, first)),
     ask(say("site.claims.data.licence"), licences),
@@ -146,6 +147,20 @@ async function answerQuestions(claims: Claims, part: Artifact, first: DatasetCla
     ask(say("site.claims.data.reserved"), describeEach(describeReservation)),
     ask(say("site.claims.data.personal"), [...describeEach(describePersonal), ...describeEach(describeConsent)]),
   ];
+}
+
+/** Build an answer from deduplicated sentences. If the log was not read completely, it does not claim "nothing". */
+function buildAnswer(question: Sentence, sentences: readonly CitedSentence[], isCut: boolean): Answer {
+  const all = distinct(sentences, (sentence) => sentenceKey(sentence.sentence));
+  const [says, ...more] = all.slice(0, LISTED).map((sentence) => sentence.sentence);
+  if (says === undefined) {
+    return { question, says: say(isCut ? "site.claims.unread" : "model.silent"), more, indices: [], isAnswered: false };
+  }
+  if (all.length > LISTED) more.push(say(isCut ? "site.claims.more" : "model.more", { count: all.length - LISTED }));
+  const indices = [...new Set(all.slice(0, LISTED).flatMap((each) => each.indices))].sort(
+    (index, other) => index - other,
+  );
+  return { question, says, more, indices, isAnswered: true };
 }
 
 function describeOrigin(part: Artifact, { author, index, predicate }: DatasetClaim): CitedSentence[] {

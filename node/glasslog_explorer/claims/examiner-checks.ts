@@ -112,8 +112,3 @@ export async function findKey(claims: Claims, finding: AnyFinding): Promise<Clai
 export function marksRecords(key: Claim | undefined): boolean {
   return key?.kind === "coins:v1" && key.predicate.use === "dataset";
 }
-
-/** Return whether an attestation is an accusation or a refusal that reports no test, and so is no check (Q12). */
-export function isStatement(claim: Claim): boolean {
-  return claim.kind === "finding:v1" && claim.predicate.outcome === "inconclusive";
-}

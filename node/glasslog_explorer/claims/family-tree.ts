@@ -20,7 +20,8 @@ export interface Relative extends Branch {
   /** Its relations to the relative that it hangs on: at most one declared, then the strongest finding. */
   links: Link[];
   licence?: string | undefined;
-  version?: string | undefined;
+  /** It is a source whose attestation is not cited, and so keeps the name that the citing author gives it. */
+  isUncited?: boolean;
   /** What its model card is quoted to say about its licence. */
   card?: Sentence[] | undefined;
   /** Its author attests neither a run nor a base model. */

@@ -113,7 +113,7 @@ export function buildAncestorTree(lineage: Lineage, found: readonly FoundLink[] 
     const relative = {
       ...toRelative(source),
       thing: { ...artifact, name },
-      ...(source.work?.kind === "model:v1" && { version: lineage.versions.get(source.work.index) }),
+      isUncited: edge.basis !== "id" && edge.basis !== "own",
       note: describeBasis(edge, artifact),
       isRepeated: grown.has(keyOf(source)) && targets.has(keyOf(source)),
       lacksOrigin: artifact.author !== null && untrained.has(artifactKey(source)),
@@ -130,17 +130,21 @@ export function buildAncestorTree(lineage: Lineage, found: readonly FoundLink[] 
   return top;
 }
 
-function describeBasis({ basis, source, authors }: Edge, { author, pin }: ArtifactRef): Sentence | null {
+function describeBasis({ basis, source, authors, called }: Edge, { author, pin, name }: ArtifactRef): Sentence | null {
   if (basis === "ambiguous") return say("site.family.ambiguous", { names: { list: authors } });
   if (basis === "digest") return say("site.family.matched", { name: truncate(toArtifactRef(source).name) });
   if (pin) return say("site.family.hub-reference", { author: pin.author, repository: formatHubReference(pin) });
-  return author === null ? say("site.family.unstated") : null;
+  if (author === null) return say("site.family.unstated");
+  // The box has the name under which the source was logged.
+  return called && called !== name && source.kind !== "run"
+    ? say("site.family.called", { name: truncate(called) })
+    : null;
 }
 
 function toRelative(part: Artifact): Relative {
   const [work] = filterKinds(part.work ? [part.work] : (part.stated ?? []), "model:v1", "dataset:v1");
   const bare = { relation: null, index: null, note: null, branches: [], links: [], isRepeated: false };
-  return { ...bare, thing: toArtifactRef(part), licence: work?.predicate.license, version: work?.predicate.version };
+  return { ...bare, thing: toArtifactRef(part), licence: work?.predicate.license };
 }
 
 function declare(relation: Relation, { index }: Claim) {

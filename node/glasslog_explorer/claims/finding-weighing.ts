@@ -188,7 +188,7 @@ async function findReference(claims: Claims, claim: AnyFinding): Promise<Uint8Ar
 }
 
 /** Return the earliest commitment to a work's root, or its own author's if both works have the same root. */
-export async function findFirst(claims: Claims, { suspect, reference }: Sides, work: LoggedWork) {
+async function findFirst(claims: Claims, { suspect, reference }: Sides, work: LoggedWork) {
   const commitments = await listCommitments(claims, work.digest);
   const firsts = distinct(commitments, ({ author }) => author);
   // No search finds the files digest of several files, so another author's attestation of it does not count (VD1).

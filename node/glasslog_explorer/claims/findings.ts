@@ -1,42 +1,19 @@
-/** Collect graded findings, with the log's records of each suspect and reference (Z3 to Z5). */
+/** Describe a graded finding, with the log's records of its suspect and reference (Z3 to Z5). */
 
 import { type Sentence, say } from "../sentences.ts";
-import { toHex } from "../verifier/bytes.ts";
-import {
-  type Artifact,
-  type ArtifactClaim,
-  artifactKey,
-  authorOf,
-  findAttestationsAbout,
-  toArtifactRef,
-} from "./artifact.ts";
-import {
-  ALGORITHMS,
-  type Claim,
-  digestOf,
-  distinct,
-  flatMapAsync,
-  hasDigest,
-  isAbout,
-  onlyPublisher,
-  prioritize,
-  STATEMENT,
-  subjectOf,
-  TENSORS,
-} from "./claim.ts";
+import type { ArtifactClaim } from "./artifact.ts";
+import { ALGORITHMS, type Claim, digestOf, distinct, isAbout, STATEMENT, subjectOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import { findWork } from "./declared-bases.ts";
-import { findKey, isExaminer, listWatermarkTests, marksRecords } from "./examiner-checks.ts";
-import { describeFinding, describeGradeBasis, type NamedSide, nameTest } from "./finding-text.ts";
+import { findKey, marksRecords } from "./examiner-checks.ts";
+import { describeFinding, describeGradeBasis, type NamedSide } from "./finding-text.ts";
 import { addVersion, displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
-import { GRADED, type Grade, gradeLogged, WORTH } from "./grading.ts";
+import { type GRADED, type Grade, gradeLogged } from "./grading.ts";
 import { listClaiming } from "./root-commitments.ts";
 
 type FindingClaim = Claim<(typeof GRADED)[number]>;
 
-/** The most findings that are shown on one page. */
-const FINDINGS_MAX = 24;
 const SUSPECTS = ["model", "dataset"] as const;
 /** The most alternative names listed for one side of a finding. */
 const ENTERED_MAX = 4;
@@ -54,63 +31,16 @@ interface FindingSide {
  * `grade` is recomputed from the finding's numbers, and is "nothing" if it was withdrawn. `facts` explain the grade.
  */
 export interface Examination {
-  claim: FindingClaim;
   grade: Grade;
-  suspect: FindingSide;
-  reference: FindingSide;
   brief: Sentence;
   facts: Sentence[];
-  testName: Sentence;
-  /** It is a link that does not count. Only `weighExaminations` sets this. */
-  isDiscounted?: boolean;
-  isTestedLater: boolean;
-  withdrawnAt: number | undefined;
-}
-
-/** Return the findings about these artifacts by examiner and suspect, and the tests for the first. */
-export async function listExaminations(claims: Claims, parts: readonly Artifact[]): Promise<Examination[]> {
-  const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
-  const found = await Promise.all([
-    flatMapAsync(suspects, (part) =>
-      flatMapAsync(GRADED, (kind) =>
-        findAttestationsAbout(claims, part, kind, onlyPublisher(parts[0] ? authorOf(parts[0]) : null)),
-      ),
-    ),
-    flatMapAsync(GRADED, (kind) => claims.of(kind, "sha256", parts[0]?.digest ?? null)),
-    flatMapAsync(suspects.slice(0, 1), (part) => listTestsFor(claims, part)),
-  ]);
-  const all = distinct(found.flat(), (finding) => finding.index);
-  const ranked = prioritize(all, isExaminer, (finding) => gradeLogged(finding).grade !== "nothing");
-  const kept = claims.bound(all, FINDINGS_MAX, (finding) => ranked.indexOf(finding) < FINDINGS_MAX);
-  const isAgainstItself = (finding: FindingClaim) =>
-    !!parts[0] && finding.author === authorOf(parts[0]) && found[0].includes(finding);
-  const examinations = await Promise.all(
-    kept.map((finding) => examine(claims, finding, findTest(finding, all), isAgainstItself(finding))),
-  );
-  const groupOf = ({ suspect, claim }: Examination) =>
-    JSON.stringify([artifactKey(suspect), suspect.name, claim.author, claim.predicate.examiner.name]);
-  const groups = examinations.map(groupOf);
-  const place = (examination: Examination) => groups.indexOf(groupOf(examination));
-  return examinations.sort(
-    (examination, other) => place(examination) - place(other) || examination.claim.index - other.claim.index,
-  );
-}
-
-/** Sort findings by strength, strongest first. */
-export function byStrength(examinations: readonly Examination[]): Examination[] {
-  return examinations.toSorted((examination, other) => WORTH[other.grade] - WORTH[examination.grade]);
 }
 
 /**
- * `test` is the log index of the finding that tests this measurement. A publisher's finding is at most a lead (PB13),
- * unless it `isAgainstItself`: nobody needs an independent party to believe that.
+ * A publisher's finding is at most a lead (PB13), unless it `isAgainstItself`: nobody needs an independent party to
+ * believe that.
  */
-export async function examine(
-  claims: Claims,
-  claim: FindingClaim,
-  test?: number,
-  isAgainstItself = false,
-): Promise<Examination> {
+export async function examine(claims: Claims, claim: FindingClaim, isAgainstItself = false): Promise<Examination> {
   const { predicate, author } = claim;
   const [suspect, reference, named, key, [withdrawal]] = await Promise.all([
     findSide(claims, claim, { ...predicate.suspect, name: predicate.suspect.name ?? claim.subjects[0]?.name }),
@@ -120,8 +50,6 @@ export async function examine(
     claims.withdrawing(claim),
   ]);
   const supported = gradeLogged(claim, !!claim.entry.relayed && !isAgainstItself);
-  const testName = nameTest(predicate.test, marksRecords(key));
-  const measured = { author, test: testName, suspect: suspect.logged.name };
   const names = distinguish(suspect.logged, { ...reference.logged, ...(key && { author: key.author }) });
   const isOwn = (entry: Claim | null) => entry?.author === author;
   const interests = [
@@ -131,16 +59,11 @@ export async function examine(
   ].filter((interest) => !!interest);
   const grade = withdrawal ? "nothing" : supported.grade;
   const sentence = joinSentences(
-    test === undefined
-      ? describeFinding(predicate, author, supported, ...names, marksRecords(key) ? key?.author : undefined)
-      : say("finding.measured", { ...measured, index: String(test) }),
+    describeFinding(predicate, author, supported, ...names, marksRecords(key) ? key?.author : undefined),
     ...interests,
   );
   return {
-    claim,
     grade,
-    suspect,
-    reference,
     brief: withdrawal
       ? say("finding.withdrawn", { author, told: sentence, ...withdrawalValues(withdrawal.predicate) })
       : sentence,
@@ -149,9 +72,6 @@ export async function examine(
       ...describeOtherNames(suspect),
       ...describeOtherNames(reference),
     ],
-    testName,
-    isTestedLater: test !== undefined,
-    withdrawnAt: withdrawal?.index,
   };
 }
 
@@ -216,32 +136,4 @@ function describeOtherNames({ name: called, entered }: FindingSide): Sentence[] 
     .slice(0, ENTERED_MAX)
     .filter(({ predicate }) => truncate(predicate.name) !== called)
     .map(({ author, predicate }) => say("finding.entered", { called, author, name: truncate(predicate.name) }));
-}
-
-/** Return the findings of tests that looked for this artifact, or for a model's watermark, in other models. */
-async function listTestsFor(claims: Claims, part: Artifact): Promise<FindingClaim[]> {
-  const { author } = toArtifactRef(part);
-  const [naming, plans] = await Promise.all([
-    flatMapAsync(GRADED, (kind) => claims.mentioning(kind, part.digest, onlyPublisher(author))),
-    claims.of("coins-plan:v1", TENSORS, part.digest, author),
-  ]);
-  const owners = [...new Set(plans.map((plan) => plan.author))];
-  const view = claims.weighing(author ?? "", Infinity);
-  const byWatermark = await flatMapAsync(owners, (owner) => listWatermarkTests(view, part.digest, owner));
-  return [
-    ...naming.filter((finding) => hasDigest(finding.predicate.reference, ALGORITHMS[part.kind], part.digest)),
-    ...byWatermark,
-  ];
-}
-
-/** Map each pending measurement to the finding that tests it: the next on the same file by the same author. */
-function findTest(pending: FindingClaim, all: readonly FindingClaim[]): number | undefined {
-  if (pending.predicate.outcome !== "pending" || pending.predicate.measurement === undefined) return undefined;
-  const fileOf = ({ author, predicate }: FindingClaim) =>
-    JSON.stringify([author, predicate.measurement?.digest], (_, value) =>
-      value instanceof Uint8Array ? [toHex(value)] : value,
-    );
-  const later = all.filter((finding) => finding.index > pending.index && finding.predicate.outcome !== "pending");
-  const tests = later.filter((finding) => fileOf(finding) === fileOf(pending)).map((finding) => finding.index);
-  return tests.length ? Math.min(...tests) : undefined;
 }

@@ -2,7 +2,6 @@
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import type { EntryDate } from "../verifier/types.ts";
 import type { HubReference } from "./artifact-ref.ts";
 import type { Pin, Resource, Withdrawal } from "./declarations.ts";
 
@@ -36,12 +35,6 @@ export function formatDate(text: string): SentenceValue {
   return { time: Date.parse(text), clock: text.includes("T") };
 }
 
-/** Return an entry's date to the second, and say so if only one clock vouches for it. */
-export function formatEntryDate({ time, isBounded, isOperators }: EntryDate): SentenceValue {
-  const day = { time: time - (time % 1000), clock: true };
-  return isBounded ? day : say(isOperators ? "site.date.operator" : "site.date.claimed", { day });
-}
-
 /** Join sentences into one, skipping the absent ones. */
 export function joinSentences(first: Sentence, ...more: (Sentence | false | null | undefined)[]): Sentence {
   const others = more.filter((sentence) => !!sentence);
@@ -73,4 +66,12 @@ export function describeOrigin(relation: string, name: SentenceValue, isByName =
   const key = { "continued-from": "base", "trained-on": "data" }[relation] ?? relation;
   const origin = say(`model.origin.${key}`, { name });
   return isByName ? say("model.origin.by-name", { origin }) : origin;
+}
+
+/** Join the first `most` names, and count the others. */
+export function listFirstNames(names: readonly SentenceValue[], most: number): Sentence {
+  const shown = { list: names.slice(0, most) };
+  return names.length > most
+    ? say("model.card.and", { names: shown, count: names.length - most })
+    : say("site.claims.text", { text: shown });
 }

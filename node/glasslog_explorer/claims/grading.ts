@@ -21,7 +21,7 @@ export interface SupportedGrade {
   isOrderDoubted?: true;
 }
 
-export const WORTH: Record<Grade, number> = { nothing: 0, lead: 1, evidence: 2 };
+const WORTH: Record<Grade, number> = { nothing: 0, lead: 1, evidence: 2 };
 /** Thresholds, as decimal logarithms of the probability of a false accusation. */
 const EVIDENCE_BOUND = -6;
 const LEAD_BOUND = -3;

@@ -1,7 +1,7 @@
 /** The API through which pages get descriptions of models, datasets, labs and entries. */
 
 export { writeUnknown } from "./answer/model-answer.ts";
-export type { AnswerItem, ModelAnswer, State } from "./answer/rows.ts";
+export type { AnswerItem, LimitedAnswer, ModelAnswer, State } from "./answer/rows.ts";
 export { addressOf } from "./artifact.ts";
 export type * from "./artifact-ref.ts";
 export { describeCompeting, listAbout } from "./competing.ts";
@@ -11,6 +11,6 @@ export { identify } from "./identify.ts";
 export { describeLab, listAlerts } from "./members.ts";
 export { describeModel } from "./model.ts";
 export { describeStanding, listUnweighed, listUnweighedAbout } from "./publishers.ts";
-export { describeStatus, describeStatusOf } from "./status.ts";
+export { describeStatus } from "./status.ts";
 export type * from "./types.ts";
-export { describeState, type Target, type WorkState } from "./work-state.ts";
+export { describeState, type Target } from "./work-state.ts";

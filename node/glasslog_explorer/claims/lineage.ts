@@ -110,6 +110,14 @@ export function listContents({ root, edges }: Lineage): Set<string> {
   return found;
 }
 
+/** Return the digests of the runs that produced the model itself. */
+export function listOwnRuns({ root, edges }: Lineage): Set<string> {
+  const made = edges.filter(
+    ({ target, relation }) => relation === "trained-by" && artifactKey(target) === artifactKey(root),
+  );
+  return new Set(made.map(({ source }) => artifactKey(source)));
+}
+
 /** Traverses a lineage, citations first, so that a match by digest cannot displace a cited artifact. */
 class LineageWalk {
   readonly #claims: Claims;

@@ -2,8 +2,10 @@
 
 import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
+import { writePinAnswer } from "./answer/model-answer.ts";
+import { type LimitedAnswer, writeWithinLimits } from "./answer/rows.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
-import { type Claim, flatMapAsync, inLogOrder } from "./claim.ts";
+import { type Claim, flatMapAsync, inLogOrder, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
 import {
@@ -18,9 +20,9 @@ import {
   sourceKey,
 } from "./logged-pins.ts";
 import { listFinalRefusals } from "./release-status.ts";
-import { describePinStatus } from "./status.ts";
-import type { Status } from "./types.ts";
+import type { WorkState } from "./types.ts";
 import { listOwnUnreadable } from "./unreadable-withdrawals.ts";
+import { chooseState, examinePin } from "./work-state.ts";
 
 /** How a pin of the same commit relates to the one that is shown. `other`: it lists another selection of files. */
 export interface Observation {
@@ -28,9 +30,9 @@ export interface Observation {
   state: "same" | "different" | "other" | "withdrawn" | "doubted";
 }
 
-export interface PinPage {
+export interface PinPage extends LimitedAnswer {
   pin: LoggedPin;
-  status: Status;
+  status: WorkState;
   /** The pin itself, and then the other pins of its commit, in log order. */
   observations: Observation[];
   /** The pins of other commits of the source, and of the same weights from other sources. */
@@ -47,7 +49,7 @@ export async function describePin(finder: Finder, log: Log, index: number): Prom
   const [root, pinners, further] = [rootOf(pin), { also: pin.author }, claims.apart()];
   const others = await listObservations(claims, pin);
   const [status, observations, ofSource, ofWeights, competing] = await Promise.all([
-    describePinStatus(claims, log, pin),
+    examinePin(claims, pin),
     flatMapAsync([pin, ...others], async (other) => [{ pin: other, state: await compare(claims, log, pin, other) }]),
     listPinsOfSource(further, pin.predicate.source, pinners),
     listPinsOfWeights(further, root, pinners),
@@ -55,9 +57,11 @@ export async function describePin(finder: Finder, log: Log, index: number): Prom
   ]);
   const isShown = ({ index }: Claim) => observations.some((observation) => observation.pin.index === index);
   const related = await further.effective(inLogOrder([...ofSource, ...ofWeights]).filter((other) => !isShown(other)));
+  const examined = { ...status, isCut: claims.isCut };
   return {
     pin,
-    status: { ...status, isCut: claims.isCut },
+    status: examined,
+    ...(await writeWithinLimits((room) => writePinAnswer(claims, examined, room))),
     observations,
     related: keepNewest(related, (other) => `${sourceKey(other)} ${other.predicate.commit} ${other.author}`),
     claimed: competing?.claims.map(({ thing }) => thing) ?? [],
@@ -72,17 +76,29 @@ async function compare(claims: Claims, log: Log, pin: LoggedPin, other: LoggedPi
   return comparePins(pin.predicate, other.predicate)?.length ? "different" : "other";
 }
 
-/** Return the newest pin of a pin's commit by each member and by its own pinner, with the flags of all of them. */
-export async function describeCommit(finder: Finder, log: Log, pin: LoggedPin) {
+/**
+ * Return the newest pin of a pin's commit by each member and by its own pinner.
+ * One row stands for them all, so it shows the pin against which the log has most, with the flags of every one.
+ */
+export async function describeCommit(
+  finder: Finder,
+  pin: LoggedPin,
+): Promise<{ pins: LoggedPin[]; status: WorkState }> {
   const claims = new Claims(finder);
   const [others] = await Promise.all([listObservations(claims, pin), claims.cover()]);
   // A publisher's row is listed apart, and must not borrow the members' names.
   const all = pin.entry.relayed ? others.filter(({ author }) => author === pin.author) : others;
   const counted = await claims.effective([pin, ...all]);
   const pins = keepNewest(counted.length ? counted : [pin], ({ author }) => author).reverse();
-  const statuses = await Promise.all(pins.map((each) => describePinStatus(claims, log, each)));
-  const competing = { kind: "model" as const, claims: [], contested: [], isContested: false };
-  const warnings = statuses.flatMap((status) => status.warnings);
-  const status: Status = { competing, warnings, notes: [], isCut: claims.isCut };
-  return { pins, status };
+
+  const examined = await Promise.all(pins.map((each) => examinePin(claims, each)));
+  const worst = chooseState(examined.map(({ state }) => state));
+  const [shown] = prioritize(
+    examined,
+    ({ state }) => state === worst,
+    ({ thing }) => thing.pinned?.by === pin.author,
+  );
+  if (!shown) throw new Error("a commit has at least the pin that it was found by");
+  const warnings = examined.flatMap((each) => each.warnings);
+  return { pins, status: { ...shown, warnings, isCut: claims.isCut } };
 }

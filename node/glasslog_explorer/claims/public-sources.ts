@@ -66,7 +66,7 @@ function identify(reference: Resource): LoggedWork[] {
 }
 
 /** Return the name under which an examiner gives its copy of a source to `--public`. */
-export function nameCopy({ url, name }: LoggedWork): string {
+function nameCopy({ url, name }: LoggedWork): string {
   return findLastPart(url ?? name);
 }
 

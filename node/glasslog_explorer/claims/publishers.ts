@@ -35,9 +35,13 @@ export async function listUnweighed(
 /** Like `listUnweighed`, for the root of a lineage tree, its attestation and the runs that produced it. */
 export async function listUnweighedAbout(finder: Finder, { thing, branches }: Branch): Promise<SearchResult> {
   const entry = thing.index === null ? null : await finder.entry(thing.index);
-  const ids = [entry?.statement, entry?.relayed?.envelope].flatMap((statement) => statement?.id ?? []);
   const runs = branches.filter((branch) => branch.thing.kind === "run").slice(0, RUNS_MAX);
-  return listUnweighed(finder, [thing.digest, ...ids, ...runs.map((run) => run.thing.digest)], thing.author);
+  return listUnweighed(finder, [thing.digest, ...listIds(entry), ...runs.map((run) => run.thing.digest)], thing.author);
+}
+
+/** Return the IDs by which others can cite an entry. */
+export function listIds(entry: CreditedEntry | null): Uint8Array[] {
+  return [entry?.statement, entry?.relayed?.envelope].flatMap((statement) => statement?.id ?? []);
 }
 
 /** Return the author that a reader means by a member's name, or by any name or the hexadecimal ID of a publisher. */

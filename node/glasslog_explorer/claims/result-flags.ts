@@ -1,22 +1,20 @@
 /** Present weighed results as flags, and the links that flag nothing as remarks (Q17, Z10). */
 
 import { say } from "../sentences.ts";
-import { type Artifact, findAddress } from "./artifact.ts";
+import { findAddress } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { flatMapAsync, prioritize } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { findWork, includesWork, type LoggedWork } from "./declared-bases.ts";
-import { findSuspect, isExaminer } from "./examiner-checks.ts";
+import type { LoggedWork } from "./declared-bases.ts";
 import { isQuoted } from "./examiners.ts";
-import { isAdverse, type WeighedFinding, weighFinding } from "./finding-weighing.ts";
-import { type Examination, examine } from "./findings.ts";
+import type { WeighedFinding } from "./finding-weighing.ts";
+import { examine } from "./findings.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import {
   describeLink,
   describeWeighedReplay,
   explainWeight,
   markFormer,
-  namePair,
   summarizeWeighed,
 } from "./result-sentences.ts";
 import { flags, type WeighedResults } from "./result-weighing.ts";
@@ -44,34 +42,6 @@ export function describeOtherLinks(claims: Claims, results: WeighedResults): Pro
   return flatMapAsync(ranked, (finding) => toWarning(claims, results, finding));
 }
 
-/** Add to each link of a lineage why it does not flag its suspect, as `weighed_examinations.py` does (Z8). */
-export function weighExaminations(
-  claims: Claims,
-  parts: readonly Artifact[],
-  listed: readonly Examination[],
-  { findings }: WeighedResults,
-): Promise<Examination[]> {
-  // A link between two parts of the lineage was weighed for both. Its weight for the later part decides.
-  const weighed = prioritize(findings, isAdverse);
-  const tests = prioritize(listed, ({ claim }) => isExaminer(claim)).map(async (test) => {
-    if (test.grade === "nothing") return test;
-    const link =
-      weighed.find(({ claim }) => claim.index === test.claim.index) ?? (await weighAlone(claims, parts, test));
-    const reason = link.weight === "itself" ? say("tested.one-author") : explainWeight(link);
-    const order = link.earlier === link.suspect && say("headline.link.first", namePair(link));
-    return { ...test, brief: joinSentences(test.brief, reason ?? order), isDiscounted: !!reason };
-  });
-  return Promise.all(tests);
-}
-
-/** Weigh a finding that the headline omits, as the page of its suspect does. */
-async function weighAlone(claims: Claims, parts: readonly Artifact[], test: Examination): Promise<WeighedFinding> {
-  const { digest } = findSuspect(test.claim);
-  const side = digest.length ? { ...test.suspect, digest } : test.reference;
-  const link = await weighFinding(claims, test.claim, await findWork(claims, side.digest, side.name));
-  return link.weight === "counts" && includesWork(parts, link.later) ? { ...link, weight: "uncited" } : link;
-}
-
 async function toWarning(claims: Claims, results: WeighedResults, finding: WeighedFinding): Promise<Warning[]> {
   const { claim, grade, earlier, later } = finding;
   if (grade === "nothing" || claim.kind === "finding:v1") return [];
@@ -86,7 +56,7 @@ async function toWarning(claims: Claims, results: WeighedResults, finding: Weigh
   };
   const link = summarizeWeighed(finding);
   if (!link) return [warning];
-  const facts = [...(await examine(claims.apart(), claim, undefined, true)).facts, say("site.claims.no-verdict")];
+  const facts = [...(await examine(claims.apart(), claim, true)).facts, say("site.claims.no-verdict")];
   const isOrdered = !finding.key && finding.weight === "counts";
   const order = isOrdered ? say("site.finding.earlier", { name: earlier.name }) : null;
   return [{ ...warning, link: { ...link, caveats: [...link.caveats, ...remarks], facts, others, order } }];

@@ -1,9 +1,8 @@
 /** Word a weighed finding or replay, as `result_sentences.py` does. A link reads the same on both works' pages. */
 
-import { type Sentence, type SentenceValue, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { artifactKey } from "./artifact.ts";
 import type { Claim } from "./claim.ts";
-import { type LoggedWork, toWork } from "./declared-bases.ts";
 import { marksRecords, worstOutcome } from "./examiner-checks.ts";
 import { isQuoted } from "./examiners.ts";
 import { nameSide, nameTest, summarizeLink } from "./finding-text.ts";
@@ -13,22 +12,6 @@ import { gradeLogged } from "./grading.ts";
 import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
 import type { WeighedResult, WeighedResults } from "./result-weighing.ts";
 import type { LinkSummary } from "./types.ts";
-
-/** The most names in one sentence. */
-const NAMES_MAX = 8;
-
-export function joinNames(all: readonly SentenceValue[]): SentenceValue {
-  const names = { list: all.slice(0, NAMES_MAX) };
-  return all.length > NAMES_MAX ? say("model.card.and", { names, count: all.length - NAMES_MAX }) : names;
-}
-
-export function nameWorks(works: readonly LoggedWork[]): SentenceValue {
-  return joinNames(works.map((work) => nameSide(work)));
-}
-
-export function nameRun(run: Claim): Sentence {
-  return nameSide(toWork(new Uint8Array(), run));
-}
 
 /** Return the placeholders of a sentence about a finding. They do not depend on which work the examiner tested. */
 export function namePair({ claim, test, key, earlier, later }: WeighedFinding) {
@@ -72,7 +55,7 @@ export function describeWeighedReplay(replay: WeighedReplay): Sentence {
  * Describe the outcome of a replay of a run with this many `segments`. Skipped segments are counted apart.
  * `reproduced` is the number of logged segments that it reproduced, unless the page only quotes the replay.
  */
-export function describeSample(claim: Claim<"replay:v1">, segments: number, reproduced?: number): Sentence {
+function describeSample(claim: Claim<"replay:v1">, segments: number, reproduced?: number): Sentence {
   const { author, predicate } = claim;
   const [outcome, outcomes] = [worstOutcome(predicate), predicate.sampled.map((each) => each.outcome)];
   const skipped = outcomes.filter((each) => each === "unable").length;
@@ -86,6 +69,11 @@ export function describeSample(claim: Claim<"replay:v1">, segments: number, repr
     say("model.sample.skipped", { count: skipped }),
     left > 0 && say("model.sample.others", { count: left }),
   );
+}
+
+/** Describe a replay in its author's own numbers. */
+export function describeReplay(claim: Claim<"replay:v1">): Sentence {
+  return describeSample(claim, Number(claim.predicate.eligible || claim.predicate.segments));
 }
 
 /** Like `describeWeighedReplay`, with the reason why it does not count. A page labels a party's checks itself. */

@@ -1,6 +1,6 @@
 /**
  * Collect and weigh the findings and replays that concern one model or dataset, as `result_weighing.py` does.
- * The verdict, the flags, the cards, the family tree and the headline all take their results from here.
+ * The verdict, the flags, the answer and the family tree all take their results from here.
  */
 
 import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
@@ -49,20 +49,6 @@ export function flags(result: WeighedResult): boolean {
   return result.weight === "counts" && ("run" in result ? result.outcome === "diverged" : isAdverse(result));
 }
 
-/** Return the log indices of the results that flag the work, or that count as an independent check of it. */
-export function listCounted({ findings, replays }: WeighedResults): number[] {
-  const ofWork = findings.filter(({ outcome, later, work }) => outcome !== "linked" || later === work);
-  return [...ofWork, ...replays].filter(({ weight }) => weight === "counts").map(({ claim }) => claim.index);
-}
-
-/** Return the log indices of all other results, in log order. A measurement is no result yet. */
-export function listDiscounted(results: WeighedResults): number[] {
-  const counted = listCounted(results);
-  const read = [...results.findings, ...results.replays].filter(({ outcome }) => outcome !== "pending");
-  const indices = new Set([...read.map(({ claim }) => claim.index), ...results.unread]);
-  return [...indices].filter((index) => !counted.includes(index)).sort((index, other) => index - other);
-}
-
 /** Return the work that a page shows. Without an author, it has the name that a validator or an examiner gave it. */
 export async function findShownWork(claims: Claims, root: Artifact): Promise<LoggedWork> {
   const { digest } = root;
@@ -82,7 +68,7 @@ export async function weighResults(claims: Claims, work: LoggedWork, cardBases: 
 }
 
 /** Like `weighResults`, and add the other replays, its watermark's tests, publishers' accusations and earlier versions. */
-export async function weighForHeadline(claims: Claims, model: LoggedWork): Promise<WeighedResults> {
+export async function weighAllResults(claims: Claims, model: LoggedWork): Promise<WeighedResults> {
   const weighing = new Weighing(claims, model);
   await weighing.addCited();
   await Promise.all([weighing.addWatermarkTests(), weighing.addPublishersAccusations(), weighing.addEarlierVersions()]);

@@ -1,6 +1,6 @@
 /** Name the models and datasets of a lineage in their authors' words, as `source_names.py` does (Q12). */
 
-import { type Sentence, type SentenceValue, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { type Artifact, artifactKey, authorOf, toArtifactRef } from "./artifact.ts";
 import type { Claim } from "./claim.ts";
 import { addVersion, displayName, formatHubReference, truncate } from "./formatting.ts";
@@ -24,7 +24,7 @@ export function findDataset(source: Source | undefined): Claim<"dataset:v1"> | u
 }
 
 /** Return the name of a part of a lineage, with its version if it is a model. */
-export function nameWithVersion({ versions }: Pick<Lineage, "versions">, part: Artifact): string {
+function nameWithVersion({ versions }: Pick<Lineage, "versions">, part: Artifact): string {
   const { name, index } = toArtifactRef(part);
   return addVersion(truncate(name), index === null ? undefined : versions.get(index));
 }
@@ -49,12 +49,4 @@ export function nameSource(lineage: Lineage, reference: Source): string | Senten
   return part && toArtifactRef(part).name === called
     ? nameWithVersion(lineage, part)
     : displayName(called, source.digest);
-}
-
-/** Join the first `most` names, and count the others. */
-export function listFirstNames(names: readonly SentenceValue[], most: number): Sentence {
-  const shown = { list: names.slice(0, most) };
-  return names.length > most
-    ? say("model.card.and", { names: shown, count: names.length - most })
-    : say("site.claims.text", { text: shown });
 }

@@ -3,10 +3,8 @@
 import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
 import { asRefusal } from "../verifier/refusal.ts";
-import { describeContamination, isTrainedOn } from "./answers.ts";
 import {
   type Artifact,
-  addressOf,
   artifactKey,
   asLogged,
   asShown,
@@ -14,12 +12,11 @@ import {
   findAttestationsAbout,
   toArtifactRef,
 } from "./artifact.ts";
-import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, cites, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
+import { type Claim, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
-import type { Resource } from "./declarations.ts";
+import { flagContaminated } from "./contamination.ts";
 import { type AnyFinding, findSuspect, isExaminer, listFindings } from "./examiner-checks.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
@@ -31,7 +28,6 @@ import { listObjections, releaseStatus, weighPin } from "./release-status.ts";
 import { describeOtherLinks, flagResults } from "./result-flags.ts";
 import { findShownWork, weighResults } from "./result-weighing.ts";
 import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
-import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the flags of one kind, and the notes, that are shown. */
 const FLAGS_MAX = 4;
@@ -95,16 +91,6 @@ export async function searchUnclaimed(finder: Finder, text: string) {
   });
 }
 
-/** Return the status of the pin or the author's claim that a reference shows; null if it shows neither. */
-export async function describeStatusOf(finder: Finder, log: Log, thing: ArtifactRef): Promise<Status | null> {
-  const { kind, author, pinned } = thing;
-  if (!pinned)
-    return kind === "run" || author === null ? null : describeStatus(finder, log, addressOf(thing), author, [kind]);
-  const claims = new Claims(finder);
-  const [pin] = await Promise.all([claims.at(pinned.index), claims.cover()]);
-  return pin?.kind === "pin:v1" ? describePinStatus(claims, log, pin) : null;
-}
-
 /** Return the flags and notes on a pin. It competes with no claim (PN1). */
 export async function describePinStatus(claims: Claims, log: Log, pin: LoggedPin): Promise<Status> {
   const [objections, results] = await Promise.all([releaseStatus(claims, log, pin), weighPin(claims, pin)]);
@@ -135,7 +121,7 @@ export async function describeObjections(
   return selectCertain(claims, flags, notes);
 }
 
-/** Like `describeObjections`, but with all flags and notes, and not only the first ones. */
+/** Return all flags and notes on the claim at the root of a lineage. `trustedAs` is as for `releaseStatus`. */
 export async function listAllObjections(
   claims: Claims,
   log: Log,
@@ -151,14 +137,14 @@ export async function listAllObjections(
   ]);
   const [tested, links, flags, contaminated, notes] = await Promise.all([
     flagResults(claims, results),
-    root.kind === "dataset" ? describeOtherLinks(claims, results) : [], // a model's page has a section for them
+    root.kind === "dataset" ? describeOtherLinks(claims, results) : [], // a model's answer has a row for them
     flatMapAsync(objections, (objection) => toFlags(claims, objection, trustedAs)),
-    listContaminated(claims, lineage),
+    flagContaminated(claims, lineage),
     flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
   const all = [...flags, ...tested, ...prohibited, ...contaminated];
   const byKind = FLAGS.flatMap((kind) => withoutRepeats(all.filter((flag) => flag.kind === kind)));
-  return { flags: byKind, notes: [...notes, ...links] };
+  return { flags: byKind, notes: withoutRepeats([...notes, ...links]) };
 }
 
 /** Like `selectShown`, but a flag that a withheld entry may lift is only a note (WH5). */
@@ -167,7 +153,7 @@ export function selectCertain(claims: Claims, flags: readonly Warning[], notes: 
 }
 
 /** Return the first flags of each kind, and the first notes. */
-export function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
+function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
   const warnings = FLAGS.flatMap((kind) =>
     withoutRepeats(all.filter((flag) => flag.kind === kind)).slice(0, FLAGS_MAX),
   );
@@ -187,32 +173,4 @@ async function listOwn(claims: Claims, root: Artifact): Promise<Claim[]> {
     (claim) => claim.author === author,
   );
   return own.length || !root.entry ? own : [root.entry];
-}
-
-/**
- * Flag the results that were measured on the model's training data, as the rule `contamination` does. Another author's
- * result counts only if a release cites it (Q6).
- */
-async function listContaminated(claims: Claims, lineage: Lineage): Promise<Warning[]> {
-  const { root } = lineage;
-  if (root.kind !== "model") return [];
-  const author = authorOf(asShown(root));
-  const view = claims.within();
-  const [results, releases] = await Promise.all([
-    findAttestationsAbout(view, root, "evaluation:v1", author),
-    findAttestationsAbout(claims, root, "release:v1", author),
-  ]);
-  const own = await claims.effective(releases.filter((release) => release.author === author));
-  const cited = own.flatMap(({ predicate }) => predicate.evaluations);
-  const isRead = (what: Resource) => results.some((result) => cites(what, result));
-  if (view.isCut && !cited.every(isRead)) claims.cut();
-  const contaminated = results
-    .filter((result) => result.author === author || cited.some((what) => cites(what, result)))
-    .filter((result) => isTrainedOn(lineage, result));
-  return (await listStanding(claims, contaminated)).map((result) => ({
-    kind: "contaminated",
-    level: "warning",
-    sentence: describeContamination(result),
-    indices: [result.index],
-  }));
 }

@@ -4,20 +4,18 @@ import { type Sentence, say } from "../sentences.ts";
 import { artifactKey, artifactOf, authorOf } from "./artifact.ts";
 import { distinct, filterKinds, flatMapAsync, HEAD, hexOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { addVersion, joinSentences, truncate } from "./formatting.ts";
+import { addVersion, joinSentences, listFirstNames, truncate } from "./formatting.ts";
 import { type Lineage, listNodes, type Relation } from "./lineage.ts";
 import { findPredecessor } from "./predecessors.ts";
 import type { Run } from "./runs.ts";
-import { findDataset, isEdge, listFirstNames, nameSource, type Source } from "./source-names.ts";
+import { findDataset, isEdge, nameSource, type Source } from "./source-names.ts";
 import { findStage, type Roots, type Stage } from "./stage.ts";
 import { describeStageCoverage } from "./stage-text.ts";
 import { listLineageWeights, orderRuns } from "./training-stages.ts";
 import type { CitedSentence } from "./types.ts";
 
-/** Limits for an answer: its stages, the datasets in one sentence, and its averages. */
+/** The most stages that the sentence about an average names. */
 const STAGES_SHOWN = 6;
-export const NAMES_SHOWN = 4;
-const AVERAGES_SHOWN = 2;
 
 /** A stage with its data. Stages are numbered from 1, each after those that it builds on. */
 export interface ListedStage {
@@ -95,18 +93,6 @@ export class TrainingSummary {
     this.data = listDistinct(this.stages.flatMap(({ data }) => data));
   }
 
-  /** Whether answers list the stages. They do not list a single run that says no more than its datasets do. */
-  get isListed(): boolean {
-    const saysMore = ({ rawSources, stage }: ListedStage) =>
-      rawSources.length > 0 || stage.restarts.length > 0 || stage.otherBranches.length > 0;
-    return this.stages.length > 1 || this.stages.some(saysMore);
-  }
-
-  /** Return whether a reference names the training data of a stage. */
-  includes({ relation, target, by }: Source): boolean {
-    return relation === "trained-on" && this.#numbers.has(`${artifactKey(target)} ${by.author}`);
-  }
-
   /** Return these references, and those to all datasets from which they are derived, nearest first. */
   addSources(data: readonly Source[]): Source[] {
     const found = new Map(data.map((source) => [identifyDataset(source), source]));
@@ -148,41 +134,6 @@ export class TrainingSummary {
     return findDataset(source) ? this.#listInputs(identifyDataset(source), "made-from") : [];
   }
 
-  /** Describe the last stage and the longest others, then the averages and what is omitted. */
-  describe(): CitedSentence[] {
-    const [averages, last] = [this.describeAverages(), this.stages.slice(-1)];
-    const stepsOf = ({ stage }: ListedStage) => (stage.ends.length ? stage.steps : 0n);
-    const longest = this.stages.slice(0, -1).sort((one, other) => Number(stepsOf(other) - stepsOf(one)));
-    const shown = [...longest.slice(0, STAGES_SHOWN - 1), ...last].sort((one, other) => one.number - other.number);
-    const [omitted, raw] = [this.stages.length - shown.length, this.#listRawSources(this.data)];
-    const [note, ...notes] = [
-      averages.length > AVERAGES_SHOWN &&
-        say("model.stages.other-averages", { count: averages.length - AVERAGES_SHOWN }),
-      omitted > 0 && say("model.stages.omitted", { count: omitted }),
-      omitted > 0 && raw.length > 0 && say("model.stages.sources", { names: this.#quoteNames(raw) }),
-    ].filter((sentence) => !!sentence);
-    return [
-      ...shown.map((listed) => ({ sentence: this.#describeStage(listed), indices: [listed.stage.run.index] })),
-      ...averages.slice(0, AVERAGES_SHOWN),
-      ...(note ? [{ sentence: joinSentences(note, ...notes), indices: last.map(({ stage }) => stage.run.index) }] : []),
-    ];
-  }
-
-  #describeStage(listed: ListedStage): Sentence {
-    const { number, stage, data, rawSources } = listed;
-    return joinSentences(
-      say("model.stage", {
-        number,
-        author: stage.run.author,
-        name: truncate(stage.run.predicate.name),
-        steps: describeStepCount(stage),
-        data: data.length ? this.#quoteNames(data) : say("model.stage.no-data"),
-      }),
-      rawSources.length > 0 && say("model.stage.sources", { names: this.#quoteNames(rawSources) }),
-      ...this.describeHistory(listed),
-    );
-  }
-
   /** Describe a stage's start, its restarts and the run's other branches. Of a partly read run, these are lower bounds. */
   describeHistory({ stage, continues, base }: ListedStage): Sentence[] {
     const { restarts, discardedSteps, otherBranches, isPathRead, tree } = stage;
@@ -220,19 +171,12 @@ export class TrainingSummary {
     });
   }
 
-  /** Describe how often each run hashed its weights, and say so if that also counts discarded steps. */
-  describeCoverage(): Sentence[] {
-    return this.runs.flatMap((stage) => {
-      const stated = describeStageCoverage(stage);
-      if (!stated) return [];
-      const hasDiscarded = this.#numbers.has(identify(stage.run)) && stage.discardedSteps > 0n;
-      return joinSentences(stated.sentence, hasDiscarded && stated.steps > stage.steps && say("model.stage.chained"));
-    });
-  }
-
-  #quoteNames(datasets: readonly Source[]): Sentence {
-    const names = datasets.map((source) => say("site.claims.quoted", { name: nameSource(this.#lineage, source) }));
-    return listFirstNames(names, NAMES_SHOWN);
+  /** Describe how often a run hashed its weights, and say so if that also counts discarded steps. */
+  describeCoverage(stage: Stage): Sentence | null {
+    const stated = describeStageCoverage(stage);
+    if (!stated) return null;
+    const hasDiscarded = this.#numbers.has(identify(stage.run)) && stage.discardedSteps > 0n;
+    return joinSentences(stated.sentence, hasDiscarded && stated.steps > stage.steps && say("model.stage.chained"));
   }
 }
 
@@ -244,13 +188,6 @@ export function describeStepCount({ ends, steps }: Stage): Sentence {
 /** Return the first reference to each dataset. */
 export function listDistinct(sources: readonly Source[]): Source[] {
   return distinct(sources, identifyDataset);
-}
-
-/** Return the sentence on the source categories of these datasets; nothing if none is stated. */
-export function describeCategories(sources: readonly Source[]): Sentence | undefined {
-  const categories = new Set(sources.flatMap((source) => findDataset(source)?.predicate.sourceCategory ?? []));
-  const list = [...categories].map((category) => say(`model.source.${category}`));
-  return list.length ? say("model.right.categories", { sources: { list } }) : undefined;
 }
 
 function identify(run: Run): string {

@@ -3,7 +3,6 @@
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { listOwnRuns } from "./answers.ts";
 import { addressOf, artifactKey, artifactOf, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
@@ -11,7 +10,7 @@ import { distinct, flatMapAsync, HEAD, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { listReplays } from "./examiner-checks.ts";
 import { truncate } from "./formatting.ts";
-import { type Lineage, trace } from "./lineage.ts";
+import { type Lineage, listOwnRuns, trace } from "./lineage.ts";
 import { type WeighedReplay, weighReplay } from "./replay-weighing.ts";
 import { explainReplay } from "./result-sentences.ts";
 import {
@@ -75,7 +74,6 @@ export interface Stretch {
 export interface ShownDataset {
   name: string | Sentence;
   thing: ArtifactRef | undefined;
-  version: string | undefined;
   licence: string | undefined;
   categories: Sentence[];
 }
@@ -85,6 +83,8 @@ export interface ShownStage {
   number: number | null;
   run: ArtifactRef;
   steps: Sentence;
+  /** How often the run hashed its weights; null if its segments do not say. */
+  coverage: Sentence | null;
   data: ShownDataset[] | null;
   rawSources: ShownDataset[];
   history: Sentence[];
@@ -132,6 +132,7 @@ export async function describeStages(finder: Finder, { thing }: Pick<ModelPage, 
   const show = (stage: Stage) => ({
     run: toArtifactRef(artifactOf(stage.run)),
     steps: describeStepCount(stage),
+    coverage: training.describeCoverage(stage),
     isDrawn: own.slice(0, RUNS_MAX).includes(keyOf(stage)),
     read: () => readRun(claims.apart().weighing(entry.author, Infinity), stage.run, { leading, concerning }),
   });
@@ -152,11 +153,10 @@ export async function describeStages(finder: Finder, { thing }: Pick<ModelPage, 
 }
 
 function showDataset(lineage: Lineage, source: Source): ShownDataset {
-  const { version, license, sourceCategory = [] } = findDataset(source)?.predicate ?? {};
+  const { license, sourceCategory = [] } = findDataset(source)?.predicate ?? {};
   return {
     name: nameSource(lineage, source),
     thing: isEdge(source) && findDataset(source) ? toArtifactRef(source.source) : undefined,
-    version: version && truncate(version),
     licence: license && truncate(license),
     categories: [...new Set(sourceCategory)].map((category) => say(`model.source.${category}`)),
   };

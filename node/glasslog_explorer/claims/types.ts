@@ -2,7 +2,7 @@
 
 import type { Sentence } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
-import type { ModelAnswer } from "./answer/rows.ts";
+import type { LimitedAnswer, State } from "./answer/rows.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import type { Level } from "./objections.ts";
 
@@ -47,23 +47,6 @@ export interface Warning extends Remark {
   link?: LinkSummary & { facts: Sentence[]; others: ArtifactRef[]; order: Sentence | null };
 }
 
-export const SECTIONS = ["order", "against", "for", "unchecked", "indecisive", "parties"] as const;
-
-/** One fact below a headline (DS8). */
-export interface Point extends CitedSentence {
-  section: (typeof SECTIONS)[number];
-}
-
-/** What the log shows about a model's origin (DS7). `discounted` are the indices of the results that do not count. */
-export interface Headline {
-  kind: "evidence" | "diverged" | "lead" | "accounted" | "gap" | "common-base" | "open" | "declared" | "none";
-  sentence: Sentence | null;
-  examiner: string | null;
-  isDisputed: boolean;
-  points: Point[];
-  discounted: number[];
-}
-
 /** A link as one sentence and one number, with what must be shown beside them (Z10). */
 export interface LinkSummary {
   headline: Sentence;
@@ -71,24 +54,10 @@ export interface LinkSummary {
   caveats: Sentence[];
 }
 
-/** One value that answers a question (Q16). `tag` says whose word it is, and is null for a gap. */
-export interface Card {
-  key: "data" | "rights" | "result" | "checked";
-  value: Sentence;
-  detail: Sentence[];
-  tag: Sentence | null;
-  tone: "plain" | "stated" | "checked" | "flagged" | "missing";
-  indices: number[];
-  /** The dataset that the value names. */
-  thing?: ArtifactRef;
-  /** A result and its threshold, if both are between 0 and 1. */
-  gauge?: { value: number; threshold: number };
-}
-
 /** What a model's author states about the model and about itself. */
 export interface ModelDescription {
   description: string | undefined;
-  version: string | undefined;
+  releases: { index: number; version: string }[];
   licences: string[];
   format: string | undefined;
   architecture: string | undefined;
@@ -113,7 +82,18 @@ export interface Status {
   isCut: boolean;
 }
 
-/** A question, its one-sentence answer, and further details. */
+/** A work's state and name, which are the same wherever a page names it. */
+export interface WorkState extends Status {
+  /** The page of the claim or pin that the state is about. */
+  thing: ArtifactRef;
+  state: State;
+  /** `NAME@VERSION`. A work that the log does not name has the name by which it was sought, or the start of its digest. */
+  name: Sentence;
+  /** The version in that name. */
+  version?: string | undefined;
+}
+
+/** A question about a dataset, its one-sentence answer, and further details. */
 export interface Answer {
   question: Sentence;
   says: Sentence;
@@ -169,17 +149,6 @@ export interface Identification {
   isCut: boolean;
 }
 
-export interface TimelineEvent {
-  kind: Sentence;
-  /** A name or value that tells the event from others of its kind; may be empty. */
-  title: string;
-  sentence: Sentence;
-  tone: Card["tone"];
-  /** The event concerns the model itself, its runs or their sources, and not an earlier model's history. */
-  isOwn: boolean;
-  index: number;
-}
-
 /** The result for a requested publisher who has not attested the digest. */
 export interface MissingClaim {
   publisher: string;
@@ -188,28 +157,13 @@ export interface MissingClaim {
 }
 
 /** Everything but `competing` is about the claim of `thing.author`, which is null if nobody claims the model. */
-export interface ModelPage {
-  thing: ArtifactRef;
-  competing: CompetingClaims;
-  answer: ModelAnswer;
-  releases: CitedSentence[];
-  headline: Headline;
-  /** The first flags of each kind, and the objections that are no flags. */
-  warnings: Warning[];
-  notes: Remark[];
-  /** The findings that link other models with this one. They are nothing against it. */
-  found: Warning[];
-  cards: Card[];
+export interface ModelPage extends WorkState, LimitedAnswer {
   about: ModelDescription;
-  same: Answer;
-  answers: Answer[];
-  timeline: TimelineEvent[];
   up: Branch;
+  /** The gaps in the lineage. */
   missing: CitedSentence[];
   /** Every entry that supports the page's content. */
   indices: number[];
-  /** A limit left entries unread. */
-  isCut: boolean;
   /**
    * A limit, or a gap in the search index, left something unread that could flag the model. It implies `isCut`.
    * A file that cannot be fetched fails the whole page instead.
@@ -217,15 +171,10 @@ export interface ModelPage {
   isPartlyRead: boolean;
 }
 
-export interface DatasetPage {
-  thing: ArtifactRef;
-  competing: CompetingClaims;
-  warnings: Warning[];
-  notes: Remark[];
+export interface DatasetPage extends WorkState, LimitedAnswer {
   answers: Answer[];
   up: Branch;
   indices: number[];
-  isCut: boolean;
 }
 
 export interface LabPage {

@@ -1,12 +1,12 @@
 /**
- * Decide the state and the name of a model, pin or dataset (AN1, AN3, AN10), as `model_state.py` does.
+ * Decide the state and the name of a model, pin or dataset (AN1, AN3), as `model_state.py` does.
  *
  * An answer begins with them, and every other place that names a work shows the same. They need none of the answer's
  * other rows, so a list can afford them.
  */
 
-import type { Finder } from "../search/types.ts";
-import { type Sentence, say } from "../sentences.ts";
+import type { Finder, WithheldEntry } from "../search/types.ts";
+import { say } from "../sentences.ts";
 import type { State } from "./answer/rows.ts";
 import { formatTitle } from "./answer/work-names.ts";
 import { type Artifact, asShown, authorOf, toArtifactRef } from "./artifact.ts";
@@ -19,33 +19,32 @@ import { checkAge } from "./copy-age.ts";
 import type { LoggedWork } from "./declared-bases.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { type LoggedPin, namePin, toPinRef } from "./logged-pins.ts";
+import { TYPE_PREFIX } from "./predicate-parser.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { findShownWork } from "./result-weighing.ts";
+import { findShownWork, type WeighedResults, weighAllResults } from "./result-weighing.ts";
 import { describePinStatus, listAllObjections, selectCertain } from "./status.ts";
-import type { Remark, Status, Warning } from "./types.ts";
+import type { Remark, Warning, WorkState } from "./types.ts";
 
 /** A reference to a work. Without an author, it means the first claim on the digest, as `model assess` does. */
 export type Target = Pick<ArtifactRef, "kind" | "digest"> & Partial<ArtifactRef>;
 
-export interface WorkState extends Status {
-  /** The page of the claim or pin that the state is about. */
-  thing: ArtifactRef;
-  state: State;
-  /** `NAME@VERSION`. A work that the log does not name has the target's name, or the start of its digest. */
-  name: Sentence;
+/** A state with the doubts that decided it. */
+interface Examined extends WorkState {
+  /** The withheld entries on which it may depend. */
+  withheld: WithheldEntry[];
+  /** A limit, or a gap in the search index, left something unread that could flag the work. */
+  isPartlyRead: boolean;
 }
 
 /** One author's claim on a model or dataset, with all that decides its state. */
-export interface ExaminedClaim extends WorkState {
+export interface ExaminedClaim extends Examined {
   work: LoggedWork;
   lineage: Lineage;
   /** All its flags besides `contested` (Q17), and all its notes. A status has only the first ones. */
   all: { flags: Warning[]; notes: Remark[] };
-  /** A limit, or a gap in the search index, left something unread that could flag it. */
-  isPartlyRead: boolean;
 }
 
-export interface ExaminedPin extends WorkState {
+export interface ExaminedPin extends Examined {
   /** The first claim on the pinned weights; null if the pin has no digest of them. */
   weights: ExaminedClaim | null;
 }
@@ -77,6 +76,7 @@ export async function examineClaim(claims: Claims, root: Artifact, requested?: s
     findRivals(claims, root, author),
     findObjections(flagging, root, toTrustedAs(requested, author)),
     findShownWork(claims.within(), root),
+    root.kind === "model" && meetWithheldResults(claims, root),
   ]);
 
   const isUnclaimed = work.author === undefined;
@@ -88,20 +88,21 @@ export async function examineClaim(claims: Claims, root: Artifact, requested?: s
 
   return {
     thing: toArtifactRef({ ...asShown(root), called: work.name }),
-    state: decideState(claims, states),
+    ...decideState(claims, states),
     name: formatTitle(work.name, work.version),
+    version: work.version,
     competing,
     ...selectCertain(claims, all.flags, all.notes),
     isUnclaimed,
     isCut: claims.isCut,
-    work: { ...work, kind: root.kind === "dataset" ? "dataset" : "model" },
+    work,
     lineage,
     all,
     isPartlyRead,
   };
 }
 
-/** A pin claims nothing, so it has the state of its weights, unless the verdict has more against the pin (AN10). */
+/** A pin claims nothing, so it has the state of its weights, unless the verdict has more against the pin. */
 export async function examinePin(claims: Claims, pin: LoggedPin): Promise<ExaminedPin> {
   const ofPin = claims.within();
   const [status, weights] = await Promise.all([
@@ -114,10 +115,11 @@ export async function examinePin(claims: Claims, pin: LoggedPin): Promise<Examin
     if (kind === "pin-withdrawn") states.push("withdrawn");
     else if (level !== "note") states.push("flagged");
   }
-  if (ofPin.mayHideFlags) states.push("unknown");
+  const isPartlyRead = ofPin.mayHideFlags || (weights?.isPartlyRead ?? false);
+  if (isPartlyRead) states.push("unknown");
 
   const name = say("site.claims.text", { text: namePin(pin) });
-  return { ...status, thing: toPinRef(pin), state: decideState(claims, states), name, weights };
+  return { ...status, thing: toPinRef(pin), ...decideState(claims, states), name, weights, isPartlyRead };
 }
 
 /** Return the state that overrides the others. */
@@ -125,12 +127,27 @@ export function chooseState(states: readonly State[]): State {
   return PRECEDENCE.find((state) => states.includes(state)) ?? "not-flagged";
 }
 
+/** Weigh all results about a model, also those that cannot flag it. A page's look-ups do that only once. */
+export function weighModel(claims: Claims, root: Artifact): Promise<WeighedResults> {
+  return claims.once(root, "results", async (view) => weighAllResults(view, await findShownWork(view, root)));
+}
+
+/**
+ * Let the look-ups meet the stubs on which any result depends, as `model assess` does (WH5).
+ * Weighing a matching replay reads its run, so a list does that only in a log that withholds something.
+ */
+async function meetWithheldResults(claims: Claims, root: Artifact): Promise<void> {
+  const notices = await claims.find({ by: "type", type: `${TYPE_PREFIX}withholding:v1` }, { most: 1 });
+  if (notices.entries.length > 0) await weighModel(claims, root);
+}
+
 /** Combine what was found with the doubts about this copy of the log. A doubt removes no flag. */
-function decideState(claims: Claims, found: readonly State[]): State {
+function decideState(claims: Claims, found: readonly State[]): Pick<Examined, "state" | "withheld"> {
+  const { withheld } = claims;
   // A withheld entry may be what lifts a flag, such as a suspended publisher's new admission (WH5).
-  if (claims.mayLiftFlags) return "unknown";
-  const isInDoubt = claims.withheld.length > 0 || checkAge(claims.log) !== null;
-  return chooseState(isInDoubt ? [...found, "unknown"] : found);
+  if (claims.mayLiftFlags) return { state: "unknown", withheld };
+  const isInDoubt = withheld.length > 0 || checkAge(claims.log) !== null;
+  return { state: chooseState(isInDoubt ? [...found, "unknown"] : found), withheld };
 }
 
 async function findRivals(claims: Claims, root: Artifact, author: string | null) {

@@ -1,25 +1,41 @@
-/** Render the answer about a model, which leads its page (specs/protocol/answer.md). */
+/** Render the answer about a model, pin or dataset, which leads its page (specs/protocol/answer.md). */
 
-import type { AnswerItem, ArtifactRef, ModelAnswer } from "../claims/index.ts";
-import { icon, sources } from "./components.ts";
+import {
+  type AnswerItem,
+  type ArtifactRef,
+  describeState,
+  type LimitedAnswer,
+  type ModelAnswer,
+} from "../claims/index.ts";
+import { type Piece, say } from "../sentences.ts";
+import { button, icon, sources } from "./components.ts";
 import { type Child, element, joined, renderPiece } from "./dom.ts";
 import { language } from "./languages.ts";
-import { hrefOf } from "./routes.ts";
-import { STYLES } from "./status.ts";
+import type { Screen } from "./screen.ts";
+import type { Visit } from "./session.ts";
+import { STYLES, workLink } from "./status.ts";
 
-export function showAnswer({ state, heading, rows, caveat }: ModelAnswer): HTMLElement {
+/** Render an answer. If its rows omit anything, a button shows it all, as `--verbose` does. */
+export async function showAnswer(
+  screen: Screen,
+  opened: Visit,
+  { answer, writeFull }: LimitedAnswer,
+): Promise<HTMLElement> {
+  const { state, heading, caveat } = answer;
   const { tone, sign } = STYLES[state];
-  const lines = rows.map(({ key, label, items }) => {
-    const facts = items.map((item) => element("dd", {}, showItem(item)));
-    return element("div", { "data-row": key }, element("dt", {}, label), facts);
-  });
-  return element(
-    "section",
-    { class: `model-answer ${tone}`, "data-answer": state },
-    element("h2", {}, icon(sign), element("span", {}, showHeading(heading))),
-    element("dl", {}, lines),
-    element("p", { class: "caveat" }, caveat),
-  );
+  const rows = element("div", { tabindex: "-1" }, await showRows(opened, answer));
+  const foot = element("p", { class: "caveat" }, caveat);
+  if (writeFull) {
+    const showAll = () => {
+      control.remove();
+      rows.focus({ preventScroll: true });
+      void screen.attempt(rows, async () => showRows(opened, await writeFull()));
+    };
+    const control = button(say("site.answer.all"), showAll, "quiet");
+    foot.prepend(control);
+  }
+  const title = element("h2", {}, icon(sign), element("span", {}, showHeading(heading)));
+  return element("section", { class: `model-answer ${tone}`, "data-answer": state }, title, rows, foot);
 }
 
 /** Emphasize the state, wherever a language puts it. */
@@ -32,25 +48,27 @@ function showHeading(heading: ModelAnswer["heading"]): Child {
   });
 }
 
-/** Render a fact with its entries. The name of a work is a link to its page. */
-function showItem({ text, indices }: AnswerItem): Child {
-  const nodes: Node[] = [];
-  let previous: object | undefined;
-  let link: HTMLElement | null = null;
-  for (const piece of language.pieces(text)) {
-    if (piece.about !== previous) {
-      previous = piece.about;
-      link = piece.about ? startLink(piece.about as ArtifactRef) : null;
-      if (link) nodes.push(link);
-    }
-    if (link) link.append(renderPiece(piece));
-    else nodes.push(renderPiece(piece));
-  }
-  // An untranslated sentence must keep its own direction in a right-to-left page.
-  return joined([element("span", { dir: "auto" }, nodes), sources(indices)]);
+async function showRows(opened: Visit, { rows }: ModelAnswer): Promise<Child> {
+  const lines = rows.map(async ({ key, label, items }) => {
+    const facts = items.map(async (item) => element("dd", {}, await showItem(opened, item)));
+    return element("div", { "data-row": key }, element("dt", {}, label), await Promise.all(facts));
+  });
+  return lines.length > 0 && element("dl", {}, await Promise.all(lines));
 }
 
-function startLink(work: ArtifactRef): HTMLElement | null {
-  const place = hrefOf(work);
-  return place === null ? null : element("a", { href: place });
+/** Render a fact with its entries. The name of a work is a link to its page, with its state. */
+async function showItem({ finder }: Visit, { text, indices }: AnswerItem): Promise<Child> {
+  const phrases: Piece[][] = [];
+  for (const piece of language.pieces(text)) {
+    const last = phrases.at(-1);
+    if (last && last[0]?.about === piece.about) last.push(piece);
+    else phrases.push([piece]);
+  }
+  const nodes = phrases.map(async (pieces) => {
+    const work = pieces[0]?.about as ArtifactRef | undefined;
+    const words = pieces.map(renderPiece);
+    return work ? workLink(await describeState(finder, work), words) : words;
+  });
+  // An untranslated sentence must keep its own direction in a right-to-left page.
+  return joined([element("span", { dir: "auto" }, await Promise.all(nodes)), sources(indices)]);
 }

@@ -1,12 +1,14 @@
-/** The dataset page: source, licence, opt-outs and personal data, then who trained on it and on which terms. */
+/** The dataset page: its answer, then source, licence, opt-outs and personal data, then who trained on it and on which terms. */
 
 import { filterKinds, readClaim } from "../claims/claim.ts";
 import type { Dataset } from "../claims/declarations.ts";
 import { formatDate } from "../claims/formatting.ts";
-import { type Answer, type DatasetPage, describeDataset, listUnweighedAbout } from "../claims/index.ts";
+import { type Answer, type DatasetPage, describeDataset } from "../claims/index.ts";
+import { listIds } from "../claims/publishers.ts";
 import type { Finder } from "../search/types.ts";
 import { type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { showAnswer } from "./answer.ts";
 import { showAnswerableSources } from "./answerable-sources.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import {
@@ -28,7 +30,6 @@ import {
   tag,
 } from "./components.ts";
 import { type Child, element, joined, plainText } from "./dom.ts";
-import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
 import { showSearch } from "./look-up.ts";
 import { describeByline, describePublisher } from "./model.ts";
@@ -36,7 +37,8 @@ import { offerProofs } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
 import { visit } from "./session.ts";
-import { statusNotices, unreadNotice } from "./status.ts";
+import { showNotes } from "./status.ts";
+import { showTrained } from "./trained.ts";
 
 /** For each question that has a card, the short values that an attestation gives. The other questions are on terms. */
 const CARDS: Record<string, (dataset: Dataset) => (SentenceValue | undefined)[]> = {
@@ -49,21 +51,24 @@ const CARDS: Record<string, (dataset: Dataset) => (SentenceValue | undefined)[]>
 export const showDataset: Page = async (screen, argument) => {
   screen.begin(say("site.dataset.title"));
   const opened = await visit();
-  const { log, finder } = opened;
+  const { finder } = opened;
   const { digest, publisher } = readClaimPlace(argument);
-  const content = digest && (await describeDataset(finder, digest, log, publisher));
+  const content = digest && (await describeDataset(finder, digest, publisher));
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing, warnings, notes, answers, isCut } = content;
-  const [claims, byline, credit, [dataset], cards, family, unweighed, answerable] = await Promise.all([
-    leadWithClaims(log, competing, thing.author),
+  const { thing, competing, answers, isCut } = content;
+  const entry = thing.index === null ? null : await finder.entry(thing.index);
+  const [answer, claims, notes, byline, credit, [dataset], cards, family, trained, answerable] = await Promise.all([
+    showAnswer(screen, opened, content),
+    leadWithClaims(opened, competing, thing.author),
+    showNotes(opened, content.notes),
     describeByline(opened, thing),
     describePublisher(opened, thing),
     readDatasets(finder, thing.index === null ? [] : [thing.index]),
     Promise.all(answers.filter(hasCard).map((answer) => summarize(finder, answer, isCut))),
     drawFamily(screen, opened, content),
-    listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
-    thing.index !== null && finder.entry(thing.index).then((entry) => showAnswerableSources(finder, entry)),
+    showTrained(opened, thing, listIds(entry)),
+    showAnswerableSources(finder, entry),
   ]);
   const own = element(
     "div",
@@ -78,7 +83,7 @@ export const showDataset: Page = async (screen, argument) => {
   const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
   await screen.show(opened, {
     kicker: say("site.claims.kind.dataset"),
-    title: titleOf(competing, thing.name, publisher),
+    title: titleOf(competing, content.name, publisher),
     byline: isUndecided ? aside(say("model.claims.author"), joined(authors, " · ")) : own,
     actions: [
       popup(say("site.model.proofs"), [
@@ -88,17 +93,18 @@ export const showDataset: Page = async (screen, argument) => {
       element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title")),
     ],
     lead: [
+      answer,
+      isCut && aside(say("site.cut")),
       claims,
       isUndecided && own,
-      statusNotices({ warnings, notes }),
-      isCut && unreadNotice(),
+      notes,
       answerable,
       summaryCards(cards),
+      trained,
       family,
     ],
     body: [
       showTerms(answers.filter((answer) => !hasCard(answer))),
-      unweighed,
       limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
     ],
     side: [credit, panel(say("site.model.facts"), showFacts(content, dataset))],
@@ -134,9 +140,8 @@ async function summarize(finder: Finder, answer: Answer, isCut: boolean): Promis
   };
 }
 
-function showChips({ version, records, bytes }: Dataset): Child {
+function showChips({ records, bytes }: Dataset): Child {
   return chips([
-    version && say("site.model.version", { version }),
     records !== undefined && say("site.dataset.records", { count: records }),
     bytes !== undefined && fileSize(Number(bytes)),
   ]);

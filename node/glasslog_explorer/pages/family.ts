@@ -5,9 +5,7 @@
 
 import { describeFamily } from "../claims/family.ts";
 import type { Generation, Link, Relative } from "../claims/family-tree.ts";
-import { truncate } from "../claims/formatting.ts";
-import type { ArtifactRef } from "../claims/index.ts";
-import { describeStatusOf } from "../claims/index.ts";
+import { describeState, type WorkState } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { artifactLink, button, panel, sources, tag } from "./components.ts";
@@ -16,7 +14,7 @@ import { distinguishLinks } from "./link-texts.ts";
 import { href } from "./routes.ts";
 import { MAIN, type Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
-import { statusTags } from "./status.ts";
+import { flagTags, stateTag, withState, workLink } from "./status.ts";
 
 type Side = "up" | "down";
 
@@ -42,9 +40,10 @@ interface Box {
   isRepeated?: boolean;
 }
 
-export async function drawFamily(screen: Screen, opened: Visit, { thing }: { thing: ArtifactRef }): Promise<Child> {
+export async function drawFamily(screen: Screen, opened: Visit, own: WorkState): Promise<Child> {
+  const { thing } = own;
   const { root, similar, isCut } = await describeFamily(opened.finder, thing);
-  const drawing = new FamilyDrawing(screen, opened, { ...root, thing });
+  const drawing = new FamilyDrawing(screen, opened, { ...root, thing }, own);
   const notes = isCut && element("p", { class: "soft small" }, say("site.family.cut"));
   return panel(say("site.family.title"), [
     fill(drawing.place, await drawing.render()),
@@ -117,11 +116,14 @@ class FamilyDrawing {
   readonly #screen: Screen;
   readonly #opened: Visit;
   readonly #root: Relative;
+  /** The state of the root, which its page has read. */
+  readonly #own: WorkState;
   /** The generations that were read further on request. */
   readonly #longer = new Map<Relative, Generation>();
   readonly #list = element("div", { id: "relatives", tabindex: "-1" });
 
-  constructor(screen: Screen, opened: Visit, root: Relative) {
+  constructor(screen: Screen, opened: Visit, root: Relative, own: WorkState) {
+    this.#own = own;
     this.#screen = screen;
     this.#opened = opened;
     this.#root = root;
@@ -196,9 +198,11 @@ class FamilyDrawing {
         ...(await Promise.all([this.#drawBox(box.relative, note), this.#drawSide(box, side)])),
       );
     });
+    const counted = counts.map(async (members) =>
+      item(members[0]?.links ?? [], await this.#drawCount(parent, members, side), null, members.length > 1),
+    );
     const items = [
-      ...(await Promise.all(drawn)),
-      ...counts.map((members) => item(members[0]?.links ?? [], this.#drawCount(parent, members, side), null, true)),
+      ...(await Promise.all([...drawn, ...counted])),
       ...(isPartial(generation) ? [item([], this.#drawUnread(parent))] : []),
     ];
     // Findings are outermost, so that no declared relation shares their dashed line on a narrow screen.
@@ -209,36 +213,60 @@ class FamilyDrawing {
   }
 
   async #drawBox(relative: Relative, ...more: Child[]): Promise<HTMLElement> {
-    const { thing, licence, version, card = [], note, links, lacksOrigin } = relative;
+    const { thing, licence, card = [], note, links, lacksOrigin } = relative;
     const { kind, author, pinned } = thing;
-    const { finder, log } = this.#opened;
     const isRoot = relative === this.#root;
-    const status = await describeStatusOf(finder, log, thing);
+    const found = await this.#readState(relative);
     const { finding, caveat } = links.find((link) => link.finding) ?? {};
+    // The answer has the root's flags, and a box words its own finding.
+    const warnings = found?.warnings.filter(({ indices }) => !links.some(({ index }) => indices.includes(index))) ?? [];
+    const tags = !isRoot && found && (author !== null || pinned) && flagTags({ ...found, warnings });
     const lines = [
-      !isRoot && version && say("site.model.version", { version: truncate(version) }),
       author !== null && joined([author, licence && element("span", { class: "licence" }, licence)], " · "),
       pinned && say("site.pin.by", { names: pinned.by }),
       ...card,
       note,
       finding,
       caveat,
-      (status || lacksOrigin) && joined([statusTags(status), lacksOrigin && tag(say("site.family.origin"), "missing")]),
+      joined([tags, lacksOrigin && tag(say("site.family.origin"), "missing")]),
     ];
     const style = isRoot ? "own" : author === null && !thing.pin && !pinned ? "unknown" : "";
     return element(
       "div",
       { class: `relative ${style}`, "aria-current": isRoot && "true" },
       element("p", { class: "kicker" }, say(isRoot ? `site.family.own.${kind}` : `site.thing.${kind}`)),
-      element("p", { class: "name" }, isRoot ? thing.name : artifactLink(thing)),
+      element("p", { class: "name" }, this.#drawName(relative, found)),
       lines.map((line) => line && element("p", {}, line)),
       more,
     );
   }
 
-  #drawCount(parent: Box, members: readonly Relative[], side: Side): HTMLElement {
+  /** A run has no state, and neither has a source that is known only by its name. */
+  async #readState(relative: Relative): Promise<WorkState | null> {
+    const { thing } = relative;
+    if (relative === this.#root) return this.#own;
+    if (thing.kind === "run" || thing.digest.length === 0) return null;
+    return describeState(this.#opened.finder, thing);
+  }
+
+  #drawName(relative: Relative, found: WorkState | null): Child {
+    const { thing, isUncited } = relative;
+    if (!found) return artifactLink(thing);
+    if (relative === this.#root) return withState(found.name, thing, found.state);
+    // Anybody can attest a digest later, so only an attestation that was cited gives a source its name (Q6).
+    if (isUncited && !thing.pinned) return workLink({ ...found, thing }, thing.name);
+    return workLink(found);
+  }
+
+  /** Draw the relatives that have no box. A single model or dataset is named, because its name fits as well. */
+  async #drawCount(parent: Box, members: readonly Relative[], side: Side): Promise<HTMLElement> {
     const [first] = members;
     const count = members.length;
+    if (first && count === 1 && first.thing.kind !== "run") {
+      const kicker = element("p", { class: "kicker" }, say(`site.thing.${first.thing.kind}`));
+      const name = element("p", { class: "name" }, this.#drawName(first, await this.#readState(first)));
+      return element("div", { class: "relative brief" }, kicker, name);
+    }
     const isMore = parent.boxes.some(({ relative }) => first && group([relative, first]).length === 1);
     const number = isMore ? say("site.family.further", { count }) : count;
     const kind = say(`site.family.many.${first?.thing.kind}`);
@@ -249,10 +277,26 @@ class FamilyDrawing {
     const control = button(joined(label), () => this.#toggle(control, heading, members), "relative count");
     control.setAttribute("aria-expanded", "false");
     control.setAttribute("aria-controls", this.#list.id);
+    // The states are read once the count is on the screen, so that they do not delay the answer.
+    const observer = new ResizeObserver(() => {
+      observer.disconnect();
+      void this.#screen.attempt(control.appendChild(element("span")), () => this.#countStates(members));
+    });
+    if (first?.thing.kind !== "run") observer.observe(control);
     return control;
   }
 
-  /** Show or hide the relatives behind a count. Their status is looked up only when they are listed. */
+  /** Say how many of a count's first relatives are withdrawn or flagged, so that the count hides neither. */
+  async #countStates(members: readonly Relative[]): Promise<Child> {
+    const found = await Promise.all(members.slice(0, LISTED).map((member) => this.#readState(member)));
+    return (["withdrawn", "flagged"] as const).map((state) => {
+      const count = found.filter((each) => each?.state === state).length;
+      const number = members.length > LISTED ? say("site.family.least", { count }) : count;
+      return count > 0 && element("span", { class: "tally" }, joined([stateTag(state), number]));
+    });
+  }
+
+  /** Show or hide the relatives behind a count.  */
   #toggle(control: HTMLElement, heading: Child, members: readonly Relative[]): void {
     const isOpening = control.getAttribute("aria-expanded") === "false";
     for (const other of this.place.querySelectorAll(".count")) {

@@ -2,11 +2,10 @@
 
 import { readClaim } from "../claims/claim.ts";
 import { describeLab, type LabPage } from "../claims/index.ts";
-import type { Finder } from "../search/types.ts";
+import type { Finder, Publisher } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
-  artifactLink,
   aside,
   citedSentence,
   limits,
@@ -27,6 +26,7 @@ import { showPublisher } from "./publishers.ts";
 import { isPinned, isReleased, type Row, showListing } from "./results.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
+import { workLink } from "./status.ts";
 
 const NEWEST = 5;
 
@@ -61,7 +61,7 @@ export const showLab: Page = async (screen, author) => {
       flagged,
       warnings([...content.evidence, ...content.notices]),
       content.isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
-      summaryCards([await describeProfile(finder, content), ...ofMember]),
+      summaryCards([await describeProfile(finder, content, publisher), ...ofMember]),
     ],
     body: [
       works,
@@ -95,7 +95,7 @@ async function listWorks(screen: Screen, opened: Visit, author: string, flagged:
 
 function describeFlagged(rows: readonly Row[], isOpen: boolean): HTMLElement {
   const count = isOpen ? say("site.list.at-least", { count: rows.length }) : rows.length;
-  const names = rows.slice(0, NEWEST).map(({ artifact }) => artifact && artifactLink(artifact));
+  const names = rows.slice(0, NEWEST).map(({ status }) => status?.work && workLink(status.work));
   return notice(
     "flagged",
     say("site.lab.flagged", { count }),
@@ -104,17 +104,37 @@ function describeFlagged(rows: readonly Row[], isOpen: boolean): HTMLElement {
   );
 }
 
-async function describeProfile(finder: Finder, { about: [newest, ...earlier] }: LabPage): Promise<Summary> {
+async function describeProfile(
+  finder: Finder,
+  { about: [newest, ...earlier] }: LabPage,
+  publisher: Publisher | null,
+): Promise<Summary> {
   const heading = say("site.lab.about");
   const [entry] = await Promise.all((newest?.indices ?? []).map((index) => finder.entry(index)));
   const claim = entry && readClaim(entry);
-  if (!newest || claim?.kind !== "author:v1") return { heading, value: say("model.card.unstated"), tone: "missing" };
+  const admitted = publisher && (await describeSponsorsWord(finder, publisher));
+  if (!newest || claim?.kind !== "author:v1")
+    return admitted ?? { heading, value: say("model.card.unstated"), tone: "missing" };
   return {
     heading,
     value: claim.predicate.organisation.name,
-    detail: [aside(newest.sentence), list(earlier.map(citedSentence), "soft")],
+    detail: [aside(newest.sentence), list(earlier.map(citedSentence), "soft"), admitted?.detail],
     foot: joined([tag(say("model.card.stated"), "stated"), sources(newest.indices)]),
   };
+}
+
+/** Return the organisation that a publisher's latest admission states; null if none states one. */
+async function describeSponsorsWord(finder: Finder, { names }: Publisher): Promise<Summary | null> {
+  const newestFirst = names.map(({ latestIndex }) => latestIndex).sort((index, other) => other - index);
+  for (const index of newestFirst) {
+    const entry = await finder.entry(index);
+    const admission = entry && readClaim(entry);
+    if (admission?.kind !== "publisher:v1" || !admission.predicate.organisation) continue;
+    const { name } = admission.predicate.organisation;
+    const said = say("site.publisher.organisation.by", { sponsor: admission.author, name });
+    return { heading: say("site.publisher.organisation"), value: name, detail: aside(said, sources([index])) };
+  }
+  return null;
 }
 
 async function countEntries(finder: Finder, author: string): Promise<Summary> {

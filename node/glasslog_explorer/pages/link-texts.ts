@@ -1,9 +1,10 @@
 /** Give each link on a page its own text. Authors choose names, and often the same. */
 
+import { type SentenceValue, say } from "../sentences.ts";
 import { element, textNode } from "./dom.ts";
 
 const DIGEST_SHOWN = 16;
-const ROUTE = /^#\/[^/]+\/([^/]+)(?:\/(.+))?$/;
+const ROUTE = /^#\/([^/]+)\/([^/]+)(?:\/(.+))?$/;
 
 /** Tell apart equal links to different places: add the author of the work, or else its digest or the entry's index. */
 export function distinguishLinks(container: Element): void {
@@ -15,11 +16,15 @@ export function distinguishLinks(container: Element): void {
     const authors = new Set(places.map((place) => readRoute(place).author).filter(Boolean));
     const subjects = new Set(places.map((place) => readRoute(place).subject));
     for (const link of same) {
-      const { subject, author } = readRoute(link.hash);
-      let difference = `${author} ${subject}`.trim();
-      if (authors.size === places.length) difference = author;
-      else if (subjects.size === places.length) difference = subject;
-      if (difference) link.append(element("span", { class: "which" }, textNode(" ("), difference, textNode(")")));
+      const { page, subject, author } = readRoute(link.hash);
+      const isByAuthor = authors.size === places.length;
+      const differences: SentenceValue[] = [];
+      if (author && (isByAuthor || subjects.size < places.length)) differences.push(say("site.list.by", { author }));
+      if (subject && !isByAuthor) differences.push(nameSubject(page, subject));
+      if (differences.length === 0) continue;
+      // The drawing shows which boxes a line joins, so only a screen reader needs its entry.
+      const style = link.closest(".line") ? "which unseen" : "which";
+      link.append(element("span", { class: style }, textNode(" ("), { list: differences }, textNode(")")));
     }
   }
 }
@@ -37,8 +42,14 @@ export function unlinkRepeats(container: Element): void {
   }
 }
 
-/** Return the start of the digest, or the index, that a route names, and the author whose claim it selects. */
-function readRoute(place: string): { subject: string; author: string } {
-  const [, subject = "", author = ""] = ROUTE.exec(place) ?? [];
-  return { subject: decodeURIComponent(subject).slice(0, DIGEST_SHOWN), author: decodeURIComponent(author) };
+function nameSubject(page: string, subject: string): SentenceValue {
+  if (page === "entry" || page === "pin") return say("site.entry.title", { index: subject });
+  if (page === "model" || page === "dataset") return say("site.link.digest", { digest: subject });
+  return subject;
+}
+
+/** Return a route's page, the start of the digest or the index that it names, and the author whose claim it selects. */
+function readRoute(place: string): { page: string; subject: string; author: string } {
+  const [, page = "", subject = "", author = ""] = ROUTE.exec(place) ?? [];
+  return { page, subject: decodeURIComponent(subject).slice(0, DIGEST_SHOWN), author: decodeURIComponent(author) };
 }

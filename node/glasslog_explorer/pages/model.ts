@@ -1,28 +1,25 @@
-/** The model page: its answer, the family, what the answer rests on and the training, with facts and a timeline at the side. */
+/** The model page: its answer, its family and its training, with plain facts at the side. */
 
 import { Claims } from "../claims/claim-lookup.ts";
 import {
   type ArtifactRef,
   addressOf,
-  type Card,
   describeModel,
   identify,
   listUnweighedAbout,
   type ModelPage,
-  type TimelineEvent,
   writeUnknown,
 } from "../claims/index.ts";
 import { findPins } from "../claims/logged-pins.ts";
 import { isAllSearched } from "../search/index.ts";
 import { readHubRepository } from "../search/matching.ts";
-import { type Sentence, say } from "../sentences.ts";
+import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import { showAnswer } from "./answer.ts";
 import { describeDay, leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import {
-  answer,
   aside,
   button,
   chips,
@@ -44,13 +41,10 @@ import {
   paragraph,
   popup,
   preformatted,
-  type Summary,
   digest as showDigest,
   sources,
-  summaryCards,
-  tag,
 } from "./components.ts";
-import { type Child, element, joined, plainText, svg } from "./dom.ts";
+import { type Child, element, joined, plainText } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
 import { distinguishLinks, unlinkRepeats } from "./link-texts.ts";
@@ -63,12 +57,11 @@ import { href, hrefOf } from "./routes.ts";
 import { MAIN, type Page, type Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 import { showStages } from "./stages.ts";
-import { listFlags, showHeadline, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
+import { showNotes } from "./status.ts";
 import { describeCoverage } from "./verification-state.ts";
 
-/** The most files and timeline events that are shown without unfolding. */
+/** The most files that are shown without unfolding. */
 const FILES_SHOWN = 4;
-const EVENTS_SHOWN = 10;
 
 export const showModel: Page = async (screen, argument) => {
   screen.begin(say("site.model.title"));
@@ -76,22 +69,23 @@ export const showModel: Page = async (screen, argument) => {
   const { log, finder } = opened;
   const { digest, publisher } = readClaimPlace(argument);
   if (!digest) return screen.isLive ? showSearch(screen, argument) : undefined;
-  const content = await describeModel(finder, digest, log, publisher);
+  const content = await describeModel(finder, digest, publisher);
   if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing, notes, about } = content;
-  const [claims, byline, credit, days, unweighed, family, training, pins] = await Promise.all([
-    leadWithClaims(log, competing, thing.author),
+  const { thing, competing, about } = content;
+  const [answer, claims, notes, byline, credit, unweighed, family, training, pins] = await Promise.all([
+    showAnswer(screen, opened, content),
+    leadWithClaims(opened, competing, thing.author),
+    showNotes(opened, content.notes),
     describeByline(opened, thing),
     describePublisher(opened, thing),
-    Promise.all(content.timeline.map(({ index }) => describeDay(log, index))),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
     drawFamily(screen, opened, content),
     showStages(screen, opened, content),
     showPinsOfWeights(opened, thing.digest),
   ]);
   const isClaimed = thing.author !== null;
-  const own = [nameCaution(thing.name), byline ?? aside(content.same.says, ...content.same.more)];
+  const own = [nameCaution(thing.name), byline];
   // Until the reader selects a claim, the top of the page takes no side.
   const isUndecided = !!claims && publisher === undefined;
   const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
@@ -106,37 +100,23 @@ export const showModel: Page = async (screen, argument) => {
   );
   await screen.show(opened, {
     kicker: say("site.claims.kind.model"),
-    title: titleOf(competing, thing.name, publisher),
+    title: titleOf(competing, content.name, publisher),
     byline: isUndecided ? aside(say("model.claims.author"), joined(authors, " · ")) : own,
     actions: await offerActions(screen, opened, content),
-    lead: [showAnswer(content.answer), claims, described, showNotes(notes), family, showGrounds(content)],
+    lead: [answer, content.isCut && !content.isPartlyRead && aside(say("site.cut")), claims, described, notes, family],
     body: [
       training,
-      content.found.length > 0 &&
-        panel(say("site.model.found"), [aside(say("site.model.found.about")), content.found.map(showWarning)]),
-      isClaimed && panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
+      isClaimed && panel(say("site.model.gaps"), list(content.missing.map(citedSentence), "small"), "missing"),
       pins,
       unweighed,
-      showDetails(content, days, opened.log),
+      showLimits(log),
     ],
-    side: [credit, panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
+    side: [credit, panel(say("site.model.facts"), showFacts(content))],
   });
   if (!screen.isLive) return;
   distinguishLinks(MAIN);
   unlinkRepeats(MAIN);
 };
-
-/** Render what the answer summarises: each flag, the headline and the cards. */
-function showGrounds({ thing, warnings, headline, cards, isCut, isPartlyRead }: ModelPage): Child {
-  const shownCards = cards.filter(({ key }) => thing.author !== null || key === "checked");
-  return [
-    element("h2", { class: "grounds" }, say("site.model.grounds")),
-    statusNotices({ warnings }),
-    showHeadline(headline),
-    isPartlyRead ? unreadNotice() : isCut && aside(say("site.cut")),
-    summaryCards(shownCards.map(toSummary)),
-  ];
-}
 
 /** Say that no model has this digest. A single pin of it is shown instead, and anything else as a search shows it. */
 async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): Promise<void> {
@@ -162,7 +142,7 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
     kicker: say("site.claims.kind.model"),
     title: say(isSearched ? "site.model.unknown" : "site.model.title"),
     lead: [
-      showAnswer(writeUnknown(digest, { isSearched, withheld })),
+      await showAnswer(screen, opened, { answer: writeUnknown(digest, { isSearched, withheld }), writeFull: null }),
       element("div", {}, said),
       panel(say("site.further"), [paragraph(say("site.model.unknown.next")), paragraph(check)]),
     ],
@@ -185,9 +165,8 @@ export async function describePublisher({ log, finder }: Visit, { index }: Artif
   return panel(say("site.publisher.role"), details);
 }
 
-function showChips({ about: { version, licences, architecture, parameters, format } }: ModelPage): Child {
+function showChips({ about: { licences, architecture, parameters, format } }: ModelPage): Child {
   return chips([
-    version && say("site.model.version", { version }),
     licences.length > 0 && say("site.model.licence", { licence: { list: licences } }),
     architecture,
     describeParameters(parameters),
@@ -195,39 +174,15 @@ function showChips({ about: { version, licences, architecture, parameters, forma
   ]);
 }
 
-function toSummary({ key, value, detail, tag: label, tone, indices, thing, gauge }: Card): Summary {
-  const place = thing && hrefOf(thing);
-  return {
-    heading: say(`model.card.${key}`),
-    value: place ? element("a", { href: place }, value) : value,
-    detail: [gauge && drawGauge(gauge), detail.map((sentence) => aside(sentence))],
-    foot: joined([label && tag(label, tone), sources(indices)]),
-    tone,
-  };
-}
-
-/** Draw a result between 0 and 1, with a mark at its threshold. The card's text has both numbers. */
-function drawGauge({ value, threshold }: NonNullable<Card["gauge"]>): SVGElement {
-  const bar = (style: string, share: number) =>
-    svg("rect", { class: style, y: "4", height: "8", rx: "4", width: `${100 * share}%` });
-  const x = `${100 * threshold}%`;
-  const mark = svg("line", { x1: x, x2: x, y2: "16" });
-  return svg(
-    "svg",
-    { class: "gauge", height: "16", "aria-hidden": "true" },
-    bar("rest", 1),
-    bar("reached", value),
-    mark,
-  );
-}
-
 function showFacts({ thing, about }: ModelPage): Child {
   const block = (label: string, ...content: Child[]) => [element("h3", { class: "label" }, say(label)), content];
+  const releases = about.releases.map(({ version, index }) => joined([version, sources([index])]));
   return [
     facts([
       [say("site.model.architecture"), about.architecture],
       [say("site.model.parameter-count"), about.parameters],
       [say("site.model.tensors"), about.tensors],
+      [say("site.model.releases"), list(releases, "tight")],
       [say("site.model.released"), about.placed],
     ]),
     about.files.length > 0 && block("site.model.files", fileSizes(about.files, FILES_SHOWN)),
@@ -243,43 +198,15 @@ function linkRelease(purl: string): Child {
   return !!repository && paragraph(hubLink(repository));
 }
 
-/** Render the newest events of the model itself, under their dates. The details have every event in full. */
-function showTimeline({ timeline }: ModelPage, days: readonly Sentence[]): Child {
-  const events = timeline
-    .map((event, place) => ({ ...event, day: days[place] as Sentence }))
-    .filter(({ isOwn }) => isOwn);
-  const shown = events.slice(-EVENTS_SHOWN);
-  const row = ({ kind, title, tone, index }: TimelineEvent) => {
-    const link = element("a", { href: href("entry", index) }, kind);
-    return element("li", { class: tone }, joined([link, title && element("span", { class: "soft" }, title)]));
-  };
-  const groups = [...Map.groupBy(shown, ({ day }) => plainText(day)).values()].map((group) => [
-    element("h3", { class: "soft small" }, group[0]?.day),
-    element("ol", { class: "timeline" }, group.map(row)),
-  ]);
-  const left = events.length - shown.length;
-  return panel(say("site.model.timeline"), [left > 0 && aside(say("site.model.earlier", { count: left })), groups]);
-}
-
-/** Render what the cards leave out: the answers of `model assess`, and every event as a sentence. */
-function showDetails({ same, answers, releases, timeline }: ModelPage, days: readonly Sentence[], log: Log): Child {
+function showLimits(log: Log): Child {
   const isConsortium = log.independence.kind === "consortium";
-  const moments = timeline.map(({ kind, sentence, index }, place) => [
-    paragraph(element("b", {}, kind), element("span", { class: "soft" }, days[place])),
-    paragraph(sentence, sources([index])),
-  ]);
-  return panel(say("site.model.details"), [
-    fold(
-      say("site.model.answers"),
-      element("div", { class: "answers" }, [same, ...answers].map(answer), list(releases.map(citedSentence))),
-    ),
-    fold(say("site.model.history"), list(moments, "entries")),
+  const remedy = say(isConsortium ? "site.model.wrong.about" : "site.model.wrong.controlled");
+  return element(
+    "div",
+    {},
     limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
-    fold(
-      say("site.model.wrong"),
-      paragraph(say(isConsortium ? "site.model.wrong.about" : "site.model.wrong.controlled")),
-    ),
-  ]);
+    fold(say("site.model.wrong"), paragraph(remedy)),
+  );
 }
 
 async function offerActions(screen: Screen, opened: Visit, content: ModelPage): Promise<Child> {
@@ -306,12 +233,11 @@ async function offerActions(screen: Screen, opened: Visit, content: ModelPage): 
 }
 
 /** A citation names the entry and the checkpoint, so that it can be verified against any copy of the log. */
-async function offerCitation(log: Log, content: ModelPage): Promise<Child> {
-  const [{ thing }, flags] = [content, listFlags(content)];
+async function offerCitation(log: Log, { thing, name, state }: ModelPage): Promise<Child> {
   const index = thing.index ?? 0;
   const citation = say("site.model.citation", {
     author: thing.author ?? "",
-    name: thing.name,
+    name,
     day: await describeDay(log, index),
     digest: toHex(thing.digest),
     origin: log.origin,
@@ -319,10 +245,8 @@ async function offerCitation(log: Log, content: ModelPage): Promise<Child> {
     size: String(log.size),
   });
   const address = location.protocol.startsWith("http") ? ` ${new URL(hrefOf(thing) ?? "", location.href)}` : "";
-  const text =
-    plainText({
-      sentences: flags.length ? [citation, say("site.model.citation.status", { flags: { list: flags } })] : [citation],
-    }).replace(/[\u2068\u2069]/g, "") + address;
+  const status = say("site.model.citation.status", { state: say(`answer.state.${state}`) });
+  const text = plainText({ sentences: [citation, status] }).replace(/[\u2068\u2069]/g, "") + address;
   return [
     preformatted(text),
     paragraph(

@@ -3,13 +3,13 @@
 import { distinct } from "../claims/claim.ts";
 import { Claims } from "../claims/claim-lookup.ts";
 import { formatSource } from "../claims/formatting.ts";
-import { describeStatusOf } from "../claims/index.ts";
+import { describeState } from "../claims/index.ts";
 import { type LoggedPin, listPinsOfWeights, toPinRef } from "../claims/logged-pins.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { artifactLink, aside, code, list, panel, paragraph, sources } from "./components.ts";
+import { aside, code, list, panel, paragraph, sources } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import type { Visit } from "./session.ts";
-import { statusTags } from "./status.ts";
+import { flagTags, workLink } from "./status.ts";
 
 const PINS_SHOWN = 12;
 
@@ -24,14 +24,14 @@ export function showSource({ predicate }: LoggedPin): HTMLElement {
 
 /** Render pins, each with its pinner and status, and with the link that `offer` returns. */
 export async function listPins(
-  { finder, log }: Visit,
+  { finder }: Visit,
   pins: readonly LoggedPin[],
   offer?: (pin: LoggedPin) => Child,
 ): Promise<Child> {
   const rows = pins.slice(0, PINS_SHOWN).map(async (pin) => {
-    const thing = toPinRef(pin);
+    const found = await describeState(finder, toPinRef(pin));
     return [
-      paragraph(element("b", {}, artifactLink(thing)), statusTags(await describeStatusOf(finder, log, thing))),
+      paragraph(element("b", {}, workLink(found)), flagTags(found)),
       aside(joined([namePinners([pin]), showSource(pin)], " · "), sources([pin.index]), offer?.(pin)),
     ];
   });

@@ -1,17 +1,16 @@
 /** The page of a pinned model: who received which files from where, what its model card claims, and its family. */
 
 import { distinct } from "../claims/claim.ts";
-import { checkAge } from "../claims/copy-age.ts";
 import { resourceName } from "../claims/formatting.ts";
+import { describeState } from "../claims/index.ts";
 import { type LoggedPin, namePin, rootOf, toPinRef } from "../claims/logged-pins.ts";
 import { describePin, type Observation, type PinPage } from "../claims/pin.ts";
 import { readHubRepository } from "../search/matching.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import type { Log } from "../verifier/log.ts";
+import { showAnswer } from "./answer.ts";
 import { describeDay } from "./claims.ts";
 import {
-  artifactLink,
   aside,
   chips,
   code,
@@ -40,15 +39,15 @@ import { offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showCredit } from "./publishers.ts";
 import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
-import { nameSource, visit } from "./session.ts";
-import { isFlagged, statusNotices, unreadNotice } from "./status.ts";
+import { nameSource, type Visit, visit } from "./session.ts";
+import { showNotes, showWork, withState } from "./status.ts";
 
 const FILES_SHOWN = 12;
 const STATES: Record<Observation["state"], [label: string, tone: Tone]> = {
   same: ["site.pin.state.same", "checked"],
   different: ["site.pin.state.different", "flagged"],
   other: ["site.pin.state.other", "plain"],
-  withdrawn: ["site.status.pin-withdrawn", "flagged"],
+  withdrawn: ["site.status.pin-withdrawn", "plain"],
   doubted: ["site.status.key", "flagged"],
 };
 
@@ -60,29 +59,37 @@ export const showPin: Page = async (screen, argument) => {
   const content = isIndex && (await describePin(finder, log, Number(argument)));
   if (!content) return screen.show(opened, { lead: element("p", { class: "panel missing" }, say("site.pin.unknown")) });
   const { pin, status, related, claimed } = content;
-  const [day, family, observations, others, credit] = await Promise.all([
+  const [answer, notes, claims, day, family, observations, others, credit] = await Promise.all([
+    showAnswer(screen, opened, content),
+    showNotes(opened, status.notes),
+    Promise.all(
+      claimed.map(async (thing) =>
+        joined([await showWork(opened, thing), say("site.list.by", { author: thing.author ?? "" })]),
+      ),
+    ),
     describeDay(log, pin.index),
-    drawFamily(screen, opened, { thing: toPinRef(pin) }),
-    showObservations(log, content),
+    drawFamily(screen, opened, status),
+    showObservations(opened, content),
     listPins(opened, related),
     showCredit(log, pin.entry),
   ]);
-  const claims = claimed.map((thing) =>
-    joined([artifactLink(thing), say("site.list.by", { author: thing.author ?? "" })]),
-  );
   const cited = [
     ...content.observations.map(({ pin }) => pin.index),
     ...status.warnings.flatMap(({ indices }) => indices),
   ];
+  const described = element(
+    "div",
+    { class: "described" },
+    element("p", { class: "soft small" }, say("site.pin.meaning")),
+    pin.predicate.description && description(pin.author, pin.predicate.description),
+    showChips(pin),
+  );
   await screen.show(opened, {
     kicker: say("site.pin.title"),
-    title: namePin(pin),
+    title: status.name,
     byline: [
       nameCaution(namePin(pin)),
       aside(joined([namePinners([pin]), describeSeat(pin.entry), day, sources([pin.index])], " · ")),
-      element("p", { class: "soft small" }, say("site.pin.meaning")),
-      pin.predicate.description && description(pin.author, pin.predicate.description),
-      showChips(pin),
     ],
     actions: [
       linkRepository(pin),
@@ -90,10 +97,10 @@ export const showPin: Page = async (screen, argument) => {
       element("a", { class: "go", href: `${href("file", "pin")}/${pin.index}` }, say("site.model.check")),
     ],
     lead: [
-      statusNotices(status),
-      status.isCut
-        ? unreadNotice()
-        : !isFlagged(status) && !checkAge(log) && element("p", { class: "unflagged" }, say("site.pin.unflagged")),
+      answer,
+      status.isCut && aside(say("site.cut")),
+      described,
+      notes,
       panel(say("site.pin.claimed"), list(claims)),
       family,
     ],
@@ -118,14 +125,16 @@ function linkRepository({ predicate: { source, commit } }: LoggedPin): Child {
   return repository && commit ? hubLink(repository, commit) : null;
 }
 
-async function showObservations(log: Log, { observations, status }: PinPage): Promise<Child> {
+async function showObservations({ log, finder }: Visit, { observations, status }: PinPage): Promise<Child> {
   const agreeing = observations.filter(({ state }) => state === "same").map(({ pin }) => pin);
   const pinners = distinct(agreeing, ({ author }) => author);
   const rows = observations.map(async ({ pin, state }, place) => {
     const [label, tone] = STATES[state];
     // The page's own pin is what the others are compared with.
     const mark = place === 0 && state === "same" ? tag(say("site.pin.state.shown"), "stated") : tag(say(label), tone);
-    const day = element("a", { href: href("pin", pin.index) }, await describeDay(log, pin.index));
+    const found = place === 0 ? status : await describeState(finder, toPinRef(pin));
+    const link = element("a", { href: href("pin", pin.index) }, await describeDay(log, pin.index));
+    const day = withState(link, found.thing, found.state);
     return [
       paragraph(labLink(pin.author), mark),
       aside(joined([describeSeat(pin.entry), day, sources([pin.index])], " · ")),

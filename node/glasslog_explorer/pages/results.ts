@@ -1,7 +1,8 @@
 /** Render models, datasets and labs as rows with their status, in groups, with filters and counts. */
 
-import { isRestated, readClaim } from "../claims/claim.ts";
-import { type ArtifactRef, addressOf, describeEntry, describeLab, describeStatus } from "../claims/index.ts";
+import { filterKinds, inLogOrder, isRestated, readClaim } from "../claims/claim.ts";
+import { listFirstNames, truncate } from "../claims/formatting.ts";
+import { type ArtifactRef, describeEntry, describeLab, describeState, type WorkState } from "../claims/index.ts";
 import { type LoggedPin, sourceKey, toPinRef } from "../claims/logged-pins.ts";
 import { describeCommit } from "../claims/pin.ts";
 import { GRADE, readNamed } from "../search/matching.ts";
@@ -9,19 +10,21 @@ import type { CreditedEntry } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { asRefusal } from "../verifier/refusal.ts";
-import { noteClaims } from "./claims.ts";
-import { artifactLink, aside, button, labLink, nameCaution, paragraph, sources, tag } from "./components.ts";
+import { noteCompeting } from "./claims.ts";
+import { aside, button, labLink, nameCaution, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { entryRow, noteCredit, typeOf } from "./entries.ts";
 import { namePinners, showSource } from "./pin-rows.ts";
 import { showPublisher } from "./publishers.ts";
+import { hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
-import { isFlagged, statusTags } from "./status.ts";
+import { flagTags, isFlagged, workLink } from "./status.ts";
 
 /** In a longer log each status costs many requests, so rows appear first and their statuses follow. */
 export const SHORT_LOG = 16_384;
 const STATUSES_AT_ONCE = 4;
+const VERSIONS_SHOWN = 3;
 
 /** An entry, or a member or publisher by its name. `suspect` is the unclaimed model of a finding. */
 export type Hit = { grade?: number } & ({ entry: CreditedEntry; suspect?: ArtifactRef } | { lab: string });
@@ -47,11 +50,11 @@ export interface Row {
 }
 
 interface RowStatus {
+  /** The state and name of a model, pin or dataset. */
+  work?: WorkState;
   tags?: Child;
   notes?: Child;
   isFlagged?: boolean;
-  /** The row's author only dated the model. */
-  isUnclaimed?: boolean | undefined;
   isCut?: boolean;
   /** The name belongs to no publisher, or with `isCut` could not be checked. */
   isVoid?: boolean;
@@ -110,32 +113,38 @@ function toRow(entry: CreditedEntry, suspect?: ArtifactRef): Omit<Row, "grade"> 
 }
 
 export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
-  const { log, finder } = opened;
+  const { finder } = opened;
   const { kind, author, artifact, entries } = row;
   if (kind === "lab") return readLabStatus(opened, row);
   if (row.pin) {
-    const { pins, status } = await describeCommit(finder, log, row.pin);
-    return { pins, tags: statusTags(status), isFlagged: isFlagged(status), isCut: status.isCut };
+    const { pins, status } = await describeCommit(finder, row.pin);
+    return { ...summarizeState(status), pins };
   }
   if (kind === "entry" || !artifact) return { notes: entries[0] && (await entryRow(entries[0], finder)) };
-  const status = await describeStatus(finder, log, addressOf(artifact), author, [kind]);
-  const own = status?.competing.claims.find(({ thing }) => thing.author === author);
+
+  const work = await describeState(finder, artifact);
+  const { competing } = work;
+  const own = competing.claims.find(({ thing }) => thing.author === author);
   // Without this tag, a model about which nothing is stated would look better than a flagged one.
-  const lacksOrigin = kind === "model" && own?.origins.length === 0 && !status?.isCut && !isFlagged(status);
+  const lacksOrigin = kind === "model" && own?.origins.length === 0 && work.state === "not-flagged";
+  const summary = summarizeState(work);
   return {
+    ...summary,
     tags: joined([
-      statusTags(status) ?? tag(say("site.status.unread"), "missing"),
+      summary.tags,
       own?.hasRun && tag(say("site.list.recorded"), "stated"),
       lacksOrigin && tag(say("site.family.origin"), "missing"),
     ]),
     notes: [
       own?.origins[0] && aside(own.origins[0].sentence),
-      status && status.competing.claims.length > 1 && noteClaims(status.competing, author),
+      competing.claims.length > 1 && (await noteCompeting(opened, competing, author)),
     ],
-    isFlagged: isFlagged(status),
-    isUnclaimed: status?.isUnclaimed,
-    isCut: status?.isCut ?? true,
   };
+}
+
+function summarizeState(work: WorkState): RowStatus {
+  const isAgainst = work.state === "withdrawn" || work.state === "flagged" || isFlagged(work);
+  return { work, tags: flagTags(work), isFlagged: isAgainst, isCut: work.isCut };
 }
 
 async function readLabStatus({ log, finder }: Visit, { author, entries, isOfPublisher }: Row): Promise<RowStatus> {
@@ -182,18 +191,20 @@ export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIEl
   const [first] = entries;
   const stated = entries.flatMap(({ statement }) => (artifact && statement && readNamed(statement)?.names) || []);
   const aliases = [...new Set(stated)].filter((name) => name !== artifact?.name).slice(0, 2);
+  // The row's author may only have dated or tested the model.
+  const isClaimant = !status?.work || status.work.thing.author === author;
   const tags = [
     artifact && nameCaution(artifact.name),
     status ? status.tags : tag(say("site.checking"), "missing"),
-    isReleased(row) && !status?.isFlagged && tag(say("site.list.released"), "plain"),
+    isReleased(row) && tagReleases(row),
   ];
   return fill(
     item,
-    element("b", {}, artifact ? artifactLink(artifact) : labLink(author)),
+    element("b", {}, artifact ? showName(artifact, status) : labLink(author)),
     element(
       "span",
       { class: "soft" },
-      artifact?.author && say(status?.isUnclaimed ? "site.list.dated" : "site.list.by", { author }),
+      artifact?.author && say(isClaimant ? "site.list.by" : "site.list.dated", { author }),
     ),
     element("span", { class: "tags" }, joined(tags)),
     element(
@@ -206,13 +217,32 @@ export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIEl
   );
 }
 
+/** In a long log, a row has the name that its entry gives it until its state is read. */
+function showName(artifact: ArtifactRef, status: RowStatus | undefined): Child {
+  if (status?.work) return workLink(status.work);
+  return element("a", { href: hrefOf(artifact) ?? undefined }, artifact.name);
+}
+
+/** A model's name has its first version, so the tag has the versions that led to the row if there are others. */
+function tagReleases({ entries, status }: Row): Child {
+  const releases = filterKinds(
+    entries.flatMap((entry) => readClaim(entry) ?? []),
+    "release:v1",
+  );
+  const versions = [...new Set(inLogOrder(releases).map(({ predicate }) => truncate(predicate.version)))];
+  if (status?.work && versions.some((version) => version !== status.work?.version)) {
+    return tag(say("site.list.versions", { versions: listFirstNames(versions, VERSIONS_SHOWN) }), "plain");
+  }
+  return !status?.isFlagged && tag(say("site.list.released"), "plain");
+}
+
 function drawPinned(found: LoggedPin, status: RowStatus | undefined, brief: boolean): Child {
   const pins = status?.pins ?? [found];
-  const pin = pins.find(({ author }) => author === found.author) ?? pins[0] ?? found;
+  const pin = pins.find(({ index }) => index === status?.work?.thing.index) ?? found;
   const licence = pin.predicate.cardLicense;
   const details = joined([showSource(pin), licence && say("site.pin.licence", { licence })], " · ");
   return [
-    element("b", {}, artifactLink(toPinRef(pin))),
+    element("b", {}, showName(toPinRef(pin), status)),
     element("span", { class: "soft" }, namePinners(pins)),
     element(
       "span",
@@ -269,7 +299,7 @@ class ListingView {
   readonly #empty = element("div", { "aria-live": "polite" });
   readonly #outcome = element("div", { "aria-live": "polite" });
   readonly #more = button(say("site.more"), () => this.#loadMore());
-  #chosen: keyof typeof FILTERS = "all";
+  #chosen: keyof typeof FILTERS;
   #isLoading = false;
 
   constructor(screen: Screen, opened: Visit, listing: Listing, hasGap: boolean) {
@@ -277,9 +307,12 @@ class ListingView {
     this.#opened = opened;
     this.#listing = listing;
     this.#hasGap = hasGap;
+    // The filter is kept with the place in the browser's history, so that Back finds it.
+    this.#chosen = listing.filters.find((name) => name === history.state?.filter) ?? "all";
     this.#buttons = (["all", ...listing.filters] as const).map((name) => {
       const choose = () => {
         this.#chosen = name;
+        history.replaceState({ ...history.state, filter: name }, "");
         this.#refresh();
       };
       return { name, control: button(null, choose) };

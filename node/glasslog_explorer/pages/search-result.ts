@@ -1,20 +1,22 @@
 /** Render the result of a search by digest, including how much of the log a negative result covers. */
 
+import { findRequested } from "../claims/attribution.ts";
 import { Claims } from "../claims/claim-lookup.ts";
-import { addressOf, describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
+import { describeState, type Identification, identify, listUnweighed } from "../claims/index.ts";
 import { findPins, type PinMatch } from "../claims/logged-pins.ts";
+import { findUnclaimed } from "../claims/status.ts";
 import { isAllSearched } from "../search/index.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { equal, toHex } from "../verifier/bytes.ts";
-import { showClaims } from "./claims.ts";
-import { artifactLink, aside, list, paragraph, sources, warnings } from "./components.ts";
+import { equal } from "../verifier/bytes.ts";
+import { showCompeting } from "./claims.ts";
+import { aside, list, paragraph, sources, warnings } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { entryRow, showUnweighed } from "./entries.ts";
 import { listPins } from "./pin-rows.ts";
 import { showCredit } from "./publishers.ts";
-import { href, hrefOf } from "./routes.ts";
+import { hrefOf } from "./routes.ts";
 import type { Visit } from "./session.ts";
-import { statusNotices, statusTags } from "./status.ts";
+import { flagTags, showNotices, showWork, workLink } from "./status.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 export interface SearchTarget {
@@ -51,17 +53,12 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
       aside(...describeCoverage(coverage)),
     ];
   }
-  const place = hrefOf(first);
-  const statusOf = (artifact: KnownArtifact) => {
-    const { kind, author } = artifact;
-    return kind === "run" ? null : describeStatus(finder, log, addressOf(artifact), author ?? undefined, [kind]);
-  };
   const also = async (artifact: KnownArtifact) => [
-    paragraph(artifactLink(artifact), statusTags(await statusOf(artifact))),
+    paragraph(await showWork(opened, artifact)),
     paragraph(say("site.known.also", { author: artifact.author ?? "" }), sources(indicesOf(artifact))),
   ];
   const [says, how] = describeMatch(first, sought);
-  const claims = await showClaims(log, competing);
+  const claims = await showCompeting(opened, competing);
   const unweighed = await listUnweighed(finder, [first.by], first.author);
   const isSame = (other: KnownArtifact) => equal(other.by, first.by) && other.author !== first.author;
   const hasRivals = further.some(isSame);
@@ -69,16 +66,18 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
   const isOfAll = claims && !first.isPart && equal(first.by, first.digest);
   const rest = isOfAll ? further.filter((other) => !equal(other.digest, first.digest)) : hasRivals ? things : further;
   // Above several authors' claims stand only findings, which concern them all.
-  const status = await statusOf(first);
+  const status = first.kind === "run" ? null : await describeState(finder, first);
+  const place = hrefOf(status?.thing ?? first);
   const isShared = isOfAll || hasRivals;
   const flags = (status?.warnings ?? []).filter(({ kind }) => !isShared || kind === "lead" || kind === "evidence");
   const notes = isShared ? [] : (status?.notes ?? []);
   return [
     element("h2", {}, isShared ? describeShared(first, sought) : says),
+    status && !isShared && paragraph(element("b", {}, workLink(status)), flagTags(status)),
     paragraph(how, !isShared && sources(indicesOf(first)), hasRivals && !claims && say("site.competing.order")),
     first.index !== null && (await showCredit(log, await finder.entry(first.index))),
     claims,
-    element("div", { class: "stack" }, warnings(warned), statusNotices({ warnings: flags, notes })),
+    element("div", { class: "stack" }, warnings(warned), await showNotices(opened, { warnings: flags, notes })),
     isShared
       ? paragraph(say("site.competing.choose"))
       : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
@@ -90,14 +89,15 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
 }
 
 /** Render the first of these digests that is a model with findings but no author; null if there is none. */
-async function describeUnclaimed({ log, finder }: Visit, digests: readonly Uint8Array[]): Promise<Child> {
+async function describeUnclaimed(opened: Visit, digests: readonly Uint8Array[]): Promise<Child> {
+  const claims = new Claims(opened.finder);
   for (const digest of digests) {
-    const status = await describeStatus(finder, log, digest, undefined, ["model"]);
-    if (!status?.isUnclaimed) continue;
+    if (!(await findUnclaimed(claims, await findRequested(claims, "model", digest)))) continue;
+    const status = await describeState(opened.finder, { kind: "model", digest });
     return [
       element("h2", {}, say("model.same.unclaimed")),
-      element("div", { class: "stack" }, statusNotices(status)),
-      paragraph(element("a", { class: "go", href: href("model", toHex(digest)) }, say("site.known.go.model"))),
+      paragraph(element("b", {}, workLink(status))),
+      element("div", { class: "stack" }, await showNotices(opened, status)),
       status.isCut && paragraph(say("site.cut")),
     ];
   }

@@ -2,7 +2,7 @@
 
 import type { ModelPage } from "../claims/index.ts";
 import { describeStages, type ShownDataset, type ShownStage } from "../claims/training.ts";
-import { say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import {
   artifactLink,
   aside,
@@ -18,15 +18,16 @@ import {
 import { type Child, element, joined } from "./dom.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
+import { showWork } from "./status.ts";
 import { drawTraining } from "./training.ts";
 
 /** The most datasets of one list that are shown without unfolding. */
 const DATASETS_SHOWN = 8;
 
 /** Return null if the model's lineage has no run. */
-export async function showStages(screen: Screen, { finder }: Visit, content: Pick<ModelPage, "thing">): Promise<Child> {
-  const { stages, averages, isCut } = await describeStages(finder, content);
-  const items = await Promise.all(stages.map((stage) => showStage(screen, stage)));
+export async function showStages(screen: Screen, opened: Visit, content: Pick<ModelPage, "thing">): Promise<Child> {
+  const { stages, averages, isCut } = await describeStages(opened.finder, content);
+  const items = await Promise.all(stages.map((stage) => showStage(screen, opened, stage)));
   return panel(
     say("site.training.title"),
     items.length > 0 && [
@@ -37,8 +38,12 @@ export async function showStages(screen: Screen, { finder }: Visit, content: Pic
   );
 }
 
-async function showStage(screen: Screen, stage: ShownStage): Promise<Child> {
-  const { number, run, steps, data, rawSources, history, isDrawn, read } = stage;
+async function showStage(screen: Screen, opened: Visit, stage: ShownStage): Promise<Child> {
+  const { number, run, steps, coverage, data, rawSources, history, isDrawn, read } = stage;
+  const [shownData, shownSources] = await Promise.all([
+    showDatasets(screen, opened, data ?? []),
+    showDatasets(screen, opened, rawSources),
+  ]);
   const name = artifactLink(run);
   const by = run.author !== null && joined([say("model.claims.author"), labLink(run.author)]);
   return element(
@@ -52,38 +57,38 @@ async function showStage(screen: Screen, stage: ShownStage): Promise<Child> {
     ),
     facts([
       [say("site.training.length"), steps],
-      data && [say("model.card.data"), data.length ? showDatasets(data) : say("model.card.unstated")],
-      rawSources.length > 0 && [say("site.training.sources"), showDatasets(rawSources)],
+      data && [say("model.card.data"), data.length ? shownData : say("model.card.unstated")],
+      rawSources.length > 0 && [say("site.training.sources"), shownSources],
       history.length > 0 && [say("site.training.history"), paragraph(...history)],
     ]),
-    isDrawn ? drawTraining(screen, await read()) : drawOnRequest(screen, read),
+    coverage && element("p", { class: "soft small" }, coverage),
+    isDrawn
+      ? drawTraining(screen, await read())
+      : foldOnRequest(screen, say("site.training.draw"), async () => drawTraining(screen, await read())),
   );
 }
 
-function drawOnRequest(screen: Screen, read: ShownStage["read"]): Child {
+/** Render a fold whose content is read when it is first opened. */
+function foldOnRequest(screen: Screen, label: Sentence, work: () => Promise<Child>): Child {
   const place = element("div", { "aria-live": "polite" });
-  const details = fold(say("site.training.draw"), place);
-  const draw = () => screen.attempt(place, async () => drawTraining(screen, await read()));
-  details.addEventListener("toggle", () => void draw(), { once: true });
+  const details = fold(label, place);
+  details.addEventListener("toggle", () => void screen.attempt(place, work), { once: true });
   return details;
 }
 
-function showDatasets(datasets: readonly ShownDataset[]): Child {
-  const toList = (shown: readonly ShownDataset[]) => element("ul", {}, shown.map(showDataset));
+async function showDatasets(screen: Screen, opened: Visit, datasets: readonly ShownDataset[]): Promise<Child> {
+  const toList = async (shown: readonly ShownDataset[]) =>
+    element("ul", {}, await Promise.all(shown.map((dataset) => showDataset(opened, dataset))));
   const rest = datasets.slice(DATASETS_SHOWN);
   return [
-    toList(datasets.slice(0, DATASETS_SHOWN)),
-    rest.length > 0 && fold(say("site.family.further", { count: rest.length }), toList(rest)),
+    await toList(datasets.slice(0, DATASETS_SHOWN)),
+    rest.length > 0 && foldOnRequest(screen, say("site.family.further", { count: rest.length }), () => toList(rest)),
   ];
 }
 
-function showDataset({ name, thing, version, licence, categories }: ShownDataset): Child {
-  const link = thing && typeof name === "string" ? artifactLink({ ...thing, name }) : name;
-  const details = [
-    version && say("site.model.version", { version }),
-    categories.length > 0 && { list: categories },
-    licence,
-  ].filter(Boolean);
+async function showDataset(opened: Visit, { name, thing, licence, categories }: ShownDataset): Promise<Child> {
+  const link = thing ? await showWork(opened, thing) : name;
+  const details = [categories.length > 0 && { list: categories }, licence].filter(Boolean);
   const soft = details.length > 0 && element("span", { class: "soft" }, joined(details, " · "));
   return element("li", {}, joined([link, soft], " · "));
 }

@@ -1,8 +1,8 @@
-/** Render the status of a model or dataset: as tags in a list row, or as notices at the top of a page. */
+/** Render the name and state of a model, pin or dataset, and its flags and notes. */
 
 import {
+  type ArtifactRef,
   describeState,
-  type Headline,
   type Remark,
   type State,
   type Status,
@@ -10,11 +10,13 @@ import {
   type Warning,
   type WorkState,
 } from "../claims/index.ts";
-import { type Sentence, say } from "../sentences.ts";
-import { citedSentence, fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
-import { type Child, element, joined } from "./dom.ts";
+import { say } from "../sentences.ts";
+import { artifactLink, fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
+import { type Child, element, fill, joined } from "./dom.ts";
 import { hrefOf } from "./routes.ts";
-import type { Visit } from "./session.ts";
+import { type Visit, visit } from "./session.ts";
+
+const NOTES_SHOWN = 8;
 
 /** The colour and the icon of each state. NOT FLAGGED is no approval, so it has neither of a check. */
 export const STYLES = {
@@ -24,8 +26,9 @@ export const STYLES = {
   "not-flagged": { tone: "plain", sign: "neutral" },
 } as const satisfies Record<State, object>;
 
-/** Render the linked name of a model, pin or dataset, with its state. */
-export async function showWork({ finder }: Pick<Visit, "finder">, target: Target): Promise<HTMLElement> {
+/** Render the linked name of a model, pin or dataset, with its state. A run has no state, and only gets its link. */
+export async function showWork({ finder }: Pick<Visit, "finder">, target: Target): Promise<Child> {
+  if (target.kind === "run") return artifactLink({ name: "", author: null, index: null, ...target });
   return workLink(await describeState(finder, target));
 }
 
@@ -33,7 +36,12 @@ export async function showWork({ finder }: Pick<Visit, "finder">, target: Target
 export function workLink({ thing, state, name }: WorkState, label: Child = name): HTMLElement {
   const place = hrefOf(thing);
   const link = element(place === null ? "span" : "a", { href: place ?? undefined }, label);
-  return element("span", { class: "work" }, joined([link, stateTag(state)]));
+  return withState(link, thing, state);
+}
+
+/** Put a state beside a work's name. */
+export function withState(name: Child, thing: ArtifactRef, state: State): HTMLElement {
+  return element("span", { class: "work", "data-place": hrefOf(thing) ?? undefined }, joined([name, stateTag(state)]));
 }
 
 export function stateTag(state: State): HTMLElement {
@@ -43,13 +51,21 @@ export function stateTag(state: State): HTMLElement {
 
 /** Return whether the log has anything against the claim. If `status.isCut`, false does not mean that it has nothing. */
 export function isFlagged(status: Status | null): boolean {
-  return !!status && listFlags(status).length > 0;
+  return !!status && (status.competing.isContested || status.warnings.length > 0);
 }
 
-/** Return the label of each kind of flag that a claim has. */
-export function listFlags({ competing, warnings }: Status): Sentence[] {
-  const kinds = [...(competing.isContested ? ["contested"] : []), ...listKinds(warnings)];
-  return kinds.map((kind) => say(`site.status.${kind}`));
+/** Render one tag for each kind of flag that the state does not name, and for what limits the state. */
+export function flagTags({ competing, warnings, isUnclaimed, isCut }: WorkState): Child {
+  const kinds = listKinds(warnings).filter((kind) => kind !== "withdrawn");
+  const labels = [
+    competing.isContested && "contested",
+    ...kinds,
+    !competing.isContested && competing.claims.length > 1 && "shared",
+    isUnclaimed && "unclaimed",
+  ];
+  // Only the state has a colour, so that a row never shows two.
+  const tags = labels.map((label) => label && tag(say(`site.status.${label}`), "plain"));
+  return joined([...tags, isCut && tag(say("site.status.unread"), "missing")]);
 }
 
 /** Render one tag for each kind of flag; nothing if the claim has none. */
@@ -66,61 +82,55 @@ export function statusTags(status: Status | null): Child {
 }
 
 /** Render one notice for each kind of flag, then the notes. A page that shows the claims side by side omits `competing`. */
-export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status>) | null): Child {
+export async function showNotices(
+  opened: Pick<Visit, "finder">,
+  status: (Pick<Status, "warnings"> & Partial<Status>) | null,
+): Promise<Child> {
   if (!status) return null;
   const { competing, warnings, notes = [] } = status;
   const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [] };
   const contest = paragraph(say("site.competing.by", { names }), say("model.claims.order"));
-  const notices = listKinds(warnings).map((kind) => {
-    const shown = warnings.filter((warning) => warning.kind === kind).map(showWarning);
+  const notices = listKinds(warnings).map(async (kind) => {
+    const ofKind = warnings.filter((warning) => warning.kind === kind);
+    const shown = await Promise.all(ofKind.map((warning) => showWarning(opened, warning)));
     const meaning = kind === "source-withdrawn" && paragraph(say("site.status.source-withdrawn.about"));
-    const box = notice(toneOf(warnings, kind), say(`site.status.${kind}`), shown, meaning);
+    const box = notice("flagged", say(`site.status.${kind}`), shown, meaning);
     box.classList.add("warnings");
+    if (kind === "withdrawn" || kind === "pin-withdrawn") box.classList.replace("flagged", STYLES.withdrawn.tone);
     return box;
   });
   const contested = !!competing?.isContested && notice("flagged", say("site.status.contested"), contest);
-  return [contested, notices, showNotes(notes)];
+  return Promise.all([contested, ...notices, showNotes(opened, notes)]);
 }
 
-/** Render the conclusion about a model's origin. The facts behind it are folded away unless they are what decides. */
-export function showHeadline(headline: Headline | null): Child {
-  if (!headline?.sentence) return null;
-  const { sentence, points, examiner, isDisputed } = headline;
-  const sections = [...new Set(points.map(({ section }) => section))].map((section) => [
-    paragraph(element("b", {}, say(`headline.section.${section}`))),
-    list(points.filter((point) => point.section === section).map(citedSentence), "small"),
-  ]);
-  const facts = isDisputed && examiner === null ? sections : fold(say("headline.facts"), sections);
-  return element("section", { class: "conclusion" }, paragraph(element("b", {}, sentence)), facts);
-}
-
-export function showNotes(notes: readonly Remark[]): Child {
-  const heading = element("h2", { class: "soft" }, say("site.status.notes"));
-  return notes.length > 0 && element("section", { class: "status-notes" }, heading, list(notes.map(showRemark)));
-}
-
-/** Say that a limit left entries unread, so that a missing flag shows nothing. */
-export function unreadNotice(): HTMLElement {
-  return notice("missing", say("site.status.unread"), paragraph(say("site.status.unread.about"), say("site.cut")));
+/** Render the objections that are no flags. The later ones are folded away. */
+export async function showNotes(opened: Pick<Visit, "finder">, notes: readonly Remark[]): Promise<Child> {
+  if (notes.length === 0) return null;
+  const remarks = await Promise.all(notes.map((note) => showRemark(opened, note)));
+  const rest = remarks.slice(NOTES_SHOWN);
+  return element(
+    "section",
+    { class: "status-notes" },
+    element("h2", { class: "soft" }, say("site.status.notes")),
+    list(remarks.slice(0, NOTES_SHOWN)),
+    rest.length > 0 && fold(say("site.model.more", { count: rest.length }), list(rest)),
+  );
 }
 
 /** An author's explanation is set apart as a quotation, so that it cannot pass for the page's own words. */
-function showRemark({ sentence, meaning, indices, thing, explanation }: Remark): HTMLElement {
-  const place = thing && hrefOf(thing);
-  const link = place && element("a", { href: place }, say("site.finding.open", { name: thing.name }));
+async function showRemark(opened: Pick<Visit, "finder">, remark: Remark): Promise<HTMLElement> {
+  const { sentence, meaning, indices, thing, explanation } = remark;
+  const link = thing && (await showWork(opened, thing));
   const label = element("span", { class: "soft" }, say("site.status.explanation"));
   const quotation = !!explanation && element("blockquote", {}, joined([label, explanation]));
   return element("div", { class: "remark" }, paragraph(sentence, meaning, sources(indices), link), quotation);
 }
 
 /** Render a warning's sentence; for a finding, its sentence, its certainty, its caveats and the other side (Z10). */
-export function showWarning(warning: Warning): HTMLElement {
+async function showWarning(opened: Pick<Visit, "finder">, warning: Warning): Promise<HTMLElement> {
   const { kind, link, indices } = warning;
-  if (!link) return showRemark(warning);
-  const sides = link.others.map((thing) => {
-    const label = say("site.finding.open", { name: thing.name });
-    return element("a", { class: "button", href: hrefOf(thing) ?? "" }, label);
-  });
+  if (!link) return showRemark(opened, warning);
+  const sides = await Promise.all(link.others.map((thing) => showWork(opened, thing)));
   const figure = link.figure && say("finding.figure", { figure: link.figure });
   return element(
     "div",
@@ -128,7 +138,7 @@ export function showWarning(warning: Warning): HTMLElement {
     element("p", { class: "headline" }, joined([link.headline, link.order])),
     paragraph(element("b", {}, say(`site.finding.certainty.${kind}`)), kind === "evidence" && figure),
     element("p", { class: "small" }, joined([...link.caveats, sources(indices)])),
-    sides.length > 0 && element("p", { class: "buttons" }, sides),
+    sides.length > 0 && paragraph(...sides),
     fold(
       say("site.finding.basis"),
       element("p", { class: "small" }, joined([kind !== "evidence" && figure, ...link.facts])),
@@ -145,4 +155,11 @@ function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
 /** Refusals and warnings are amber. A lead is only a note (VD5). */
 function toneOf(warnings: readonly Warning[], kind: Warning["kind"]): Tone {
   return warnings.some((warning) => warning.kind === kind && warning.level !== "note") ? "flagged" : "plain";
+}
+
+// TO DELETE
+export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status>) | null): Child {
+  const place = element("div");
+  void visit().then(async (opened) => fill(place, await showNotices(opened, status)));
+  return place;
 }

@@ -28,7 +28,7 @@ import { folderSource } from "./folder.ts";
 
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
-  | [what: "model" | "answer" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "stages" | "trained" | "lab", of: string]
+  | [what: "model" | "answer" | "full-answer" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "stages" | "trained" | "lab", of: string]
   /** A release is asked for as `INDEX`, or as `INDEX/PUBLISHER` by a reader who gives that name or ID. */
   | [what: "objections", of: string]
   | [what: "identify", digests: string[]]
@@ -83,9 +83,9 @@ function show(value: unknown): unknown {
 }
 
 /** Return what tests/explorer/attribution_vectors.json expects of a model, and the page that is made of it. */
-async function attribute(log: Log, finder: Finder, of: string) {
+async function attribute(finder: Finder, of: string) {
   const [digest = "", publisher] = of.split("/");
-  const page = await claims.describeModel(finder, fromHex(digest), log, publisher);
+  const page = await claims.describeModel(finder, fromHex(digest), publisher);
   if (page === null || "publisher" in page) return { page };
   const ledger = new Claims(finder);
   const { edges, named } = await trace(ledger, await findArtifact(ledger, "model", fromHex(digest), publisher));
@@ -113,20 +113,25 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
     case "model":
     case "dataset": {
       const [digest = "", publisher] = of.split("/");
-      return (what === "model" ? claims.describeModel : claims.describeDataset)(finder, fromHex(digest), log, publisher);
+      return (what === "model" ? claims.describeModel : claims.describeDataset)(finder, fromHex(digest), publisher);
     }
     case "answer": {
-      const page = await claims.describeModel(finder, fromHex(of), log);
+      const page = await claims.describeModel(finder, fromHex(of));
       return page && "answer" in page ? page.answer : claims.writeUnknown(fromHex(of), { isSearched: true });
     }
     case "status": {
       const [digest = "", publisher] = of.split("/");
-      return claims.describeStatus(finder, log, fromHex(digest), publisher);
+      return claims.describeState(finder, { kind: "model", digest: fromHex(digest), author: publisher ?? null });
+    }
+    case "full-answer": {
+      const [digest = "", publisher] = of.split("/");
+      const page = await claims.describeModel(finder, fromHex(digest), publisher);
+      return page && "answer" in page ? ((await page.writeFull?.()) ?? page.answer) : null;
     }
     case "objections":
       return listObjections(log, finder, of);
     case "descendants": {
-      const page = await claims.describeDataset(finder, fromHex(of), log);
+      const page = await claims.describeDataset(finder, fromHex(of));
       const thing = { kind: page ? "dataset" : "model", digest: fromHex(of), name: "", author: null, index: null } as const;
       return { branches: (await (await describeFamily(finder, thing)).root.descend()).relatives };
     }
@@ -136,11 +141,11 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
       return { ...rest, stages: await Promise.all(stages.map(async (stage) => ({ ...stage, drawn: await stage.read() }))) };
     }
     case "trained": {
-      const page = await claims.describeDataset(finder, fromHex(of), log);
+      const page = await claims.describeDataset(finder, fromHex(of));
       return page && "thing" in page && claims.listTrained(finder, page.thing);
     }
     case "attribution":
-      return attribute(log, finder, of);
+      return attribute(finder, of);
     case "lab":
       return claims.describeLab(finder, of);
     case "identify":
@@ -164,7 +169,7 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
     case "proof":
       return log.proof(of, (await finder.entry(of))?.relayed?.credit);
     case "unweighed": {
-      const page = await claims.describeModel(finder, fromHex(of), log);
+      const page = await claims.describeModel(finder, fromHex(of));
       return page && "up" in page && claims.listUnweighedAbout(finder, page.up);
     }
   }
@@ -182,6 +187,7 @@ async function answer({ folder, policy, genesis, age = 0, questions }: NonNullab
       count: (query) => finder.count(query),
       entry: (index) => finder.entry(index),
       publisher: (name) => finder.publisher(name),
+      completeDigest: (start) => finder.completeDigest(start),
       coverage: () => finder.coverage(),
       searchNames: (query, options) => finder.searchNames(query, options),
       async find(query, paging) {

@@ -8,7 +8,7 @@ import { withdrawalValues } from "../formatting.ts";
 import { listCommitments, onlyDates } from "../root-commitments.ts";
 import type { CompetingClaims } from "../types.ts";
 import { isForCause, listWithdrawals } from "../withdrawals.ts";
-import { type AnswerItem, countOthers, makeItem } from "./rows.ts";
+import { type AnswerItem, countOthers, makeItem, type Room } from "./rows.ts";
 import { findPage, formatTitle, linkName } from "./work-names.ts";
 
 const CLAIMS_MAX = 2;
@@ -32,6 +32,7 @@ export async function listOtherClaims(
   model: LoggedWork,
   competing: CompetingClaims,
   flagging: ReadonlySet<number>,
+  room: Room,
 ): Promise<AnswerItem[]> {
   if (model.author === undefined) return [];
   // Other publishers' entries may crowd the author's own out of the first look-up.
@@ -57,7 +58,7 @@ export async function listOtherClaims(
     if (first && !(await onlyDates(claims, first, model.digest))) found.push({ first, works, isEarlier });
   }
 
-  const shown = found.slice(0, CLAIMS_MAX);
+  const shown = room.take(found, CLAIMS_MAX);
   const items = await Promise.all(shown.map((claim) => describeClaim(claims, model.digest, claim, flagging)));
   return [...items, ...countOthers(found.length - shown.length)];
 }

@@ -9,7 +9,7 @@ import { pairRelease } from "../logged-releases.ts";
 import type { CompetingClaims, Warning } from "../types.ts";
 import { listWithdrawals } from "../withdrawals.ts";
 import type { ResultRows } from "./result-rows.ts";
-import { type AnswerItem, type Candidate, countOthers, makeItem, QUOTED_MAX, select } from "./rows.ts";
+import { type AnswerItem, type Candidate, countOthers, makeItem, QUOTED_MAX, type Room } from "./rows.ts";
 import { formatTitle } from "./work-names.ts";
 
 /** The most reasons of one kind. */
@@ -24,30 +24,37 @@ export function flagContest({ isContested, claims }: CompetingClaims): Flag[] {
   return [{ kind: "contested", sentence: say("answer.why.contested"), indices }];
 }
 
-/**
- * Return the reasons for the flags. Every kind of flag has its own places, so no kind can displace another.
- * `ofSameWeights` are the log indices of other authors' claims on the weights, and of their withdrawals.
- */
+/** What only the answer about a model knows beside its flags. */
+interface Context {
+  results?: ResultRows;
+  /** The log indices of other authors' claims on the weights, and of their withdrawals. */
+  ofSameWeights?: ReadonlySet<number>;
+}
+
+/** Return the reasons for the flags. Every kind of flag has its own places, so no kind can displace another. */
 export async function listReasons(
   claims: Claims,
   flags: readonly Flag[],
-  results: ResultRows,
-  ofSameWeights: ReadonlySet<number>,
+  room: Room,
+  { results, ofSameWeights = new Set() }: Context = {},
 ): Promise<AnswerItem[]> {
-  // The flag `withdrawn` decides the state.
-  const kinds = prioritize([...new Set(flags.map(({ kind }) => kind))], (kind) => kind === "withdrawn");
+  // These flags decide the state.
+  const kinds = prioritize(
+    [...new Set(flags.map(({ kind }) => kind))],
+    (kind) => kind === "withdrawn" || kind === "pin-withdrawn",
+  );
 
   const reasons: AnswerItem[] = [];
   let left = 0;
   for (const kind of kinds) {
     let candidates: Candidate[] = [];
-    if (kind === "evidence" || kind === "lead") candidates = results.listLinks(kind);
-    if (kind === "diverged") candidates = results.listDivergences();
+    if (results && (kind === "evidence" || kind === "lead")) candidates = results.listLinks(kind);
+    if (results && kind === "diverged") candidates = results.listDivergences();
     if (candidates.length === 0) {
       const ofKind = flags.filter((flag) => flag.kind === kind);
       candidates = await Promise.all(ofKind.map((flag) => describeFlag(claims, flag, ofSameWeights)));
     }
-    const { items, others } = select(candidates, REASONS_MAX);
+    const { items, others } = room.select(candidates, REASONS_MAX);
     reasons.push(...items);
     left += others;
   }

@@ -4,18 +4,16 @@ import { type Sentence, say } from "../../sentences.ts";
 import { type Claim, prioritize } from "../claim.ts";
 import { isSameRoot, type LoggedWork } from "../declared-bases.ts";
 import { isExaminer, marksRecords } from "../examiner-checks.ts";
+import { isQuoted } from "../examiners.ts";
 import { describeFigure, nameTest } from "../finding-text.ts";
-import { isLink, type WeighedFinding } from "../finding-weighing.ts";
+import { isAdverse, isLink, type WeighedFinding } from "../finding-weighing.ts";
 import { truncate } from "../formatting.ts";
 import { gradeLogged } from "../grading.ts";
-import { listOpposed, listShownFindings } from "../headline.ts";
-import { isClaim, isExplained } from "../headline-points.ts";
 import { matches, type WeighedReplay } from "../replay-weighing.ts";
 import { explainWeight } from "../result-sentences.ts";
 import { flags, type WeighedResult, type WeighedResults } from "../result-weighing.ts";
-import { listFirstNames } from "../source-names.ts";
-import { type AnswerItem, type Candidate, countOthers, makeItem, QUOTED_MAX, select } from "./rows.ts";
-import { formatTitle, NAMES_MAX, type WorkNames } from "./work-names.ts";
+import { type AnswerItem, type Candidate, countOthers, makeItem, QUOTED_MAX, type Room } from "./rows.ts";
+import { formatTitle, type WorkNames } from "./work-names.ts";
 
 const TESTS_MAX = 3;
 const STATEMENTS_MAX = 3;
@@ -33,9 +31,11 @@ export class ResultRows {
   readonly #model: LoggedWork;
   readonly #results: WeighedResults;
   readonly #names: WorkNames;
+  readonly #room: Room;
   readonly #findings: WeighedFinding[];
 
-  constructor(results: WeighedResults, names: WorkNames) {
+  constructor(results: WeighedResults, names: WorkNames, room: Room) {
+    this.#room = room;
     this.#model = results.work;
     this.#results = results;
     this.#names = names;
@@ -57,7 +57,7 @@ export class ResultRows {
       const { claim, run, opposed } = replay;
       const values = { author: claim.author, run: formatTitle(run.predicate.name), owner: run.author };
       const sentences = [say("answer.replay.diverged", values), ...this.#markFormer(replay)];
-      if (opposed.length > 0) sentences.push(say("answer.disagree.replay", { names: joinAuthors(opposed) }));
+      if (opposed.length > 0) sentences.push(say("answer.disagree.replay", { names: this.#joinAuthors(opposed) }));
       const indices = [claim.index, ...opposed.map(({ index }) => index)];
       return { author: claim.author, item: makeItem(sentences, indices) };
     });
@@ -69,7 +69,7 @@ export class ResultRows {
     // Only a watermark has a direction of its own.
     if (!link.key) sentences.push(say("answer.link.first", { name: this.#names.name(link.earlier) }));
     const opposed = listOpposed(this.#results, link);
-    if (opposed.length > 0) sentences.push(say("answer.disagree.link", { names: joinAuthors(opposed) }));
+    if (opposed.length > 0) sentences.push(say("answer.disagree.link", { names: this.#joinAuthors(opposed) }));
     sentences.push(...this.#markFormer(link), ...listCaveats(link));
     return makeItem(sentences, [link.claim.index, ...opposed.map(({ index }) => index)]);
   }
@@ -91,7 +91,7 @@ export class ResultRows {
       ...replays.map((replay) => this.#describeReplay(replay)),
       ...tests.map((test) => ({ author: test.claim.author, item: this.#describeTest(test) })),
     ];
-    const { items, others } = select(candidates, TESTS_MAX);
+    const { items, others } = this.#room.select(candidates, TESTS_MAX);
     return [...items, ...countOthers(others)];
   }
 
@@ -100,7 +100,7 @@ export class ResultRows {
     let sentences: Sentence[];
     if (isExplained(test)) {
       const { author, suspect, reference } = values;
-      const base = this.#names.join(test.commonBases);
+      const base = this.#room.joinNames(test.commonBases.map((work) => this.#names.name(work)));
       sentences = [say("answer.test.common-base", { author, suspect, reference, base })];
     } else if (isLink(test)) {
       // A link that counts is in this row only if it flags the other work.
@@ -133,7 +133,7 @@ export class ResultRows {
       if ("run" in statement) return this.#describeReplay(statement);
       return { author: statement.claim.author, item: this.#describeStatement(statement) };
     });
-    const { items, others } = select(candidates, STATEMENTS_MAX);
+    const { items, others } = this.#room.select(candidates, STATEMENTS_MAX);
     // A reply reads best after what it replies to.
     items.sort((one, other) => (one.indices[0] ?? 0) - (other.indices[0] ?? 0));
     return [...items, ...countOthers(others + this.#results.unread.size)];
@@ -217,6 +217,10 @@ export class ResultRows {
     return { author, item: makeItem(sentences, [index]) };
   }
 
+  #joinAuthors(results: readonly Claim[]): Sentence {
+    return this.#room.joinNames([...new Set(results.map(({ author }) => author))]);
+  }
+
   #markFormer({ claim }: WeighedResult): Sentence[] {
     return this.#results.former.has(claim.index) ? [say("answer.former")] : [];
   }
@@ -232,6 +236,34 @@ function listCaveats({ claim, outcome }: WeighedFinding): Sentence[] {
   return [];
 }
 
-function joinAuthors(results: readonly Claim[]): Sentence {
-  return listFirstNames([...new Set(results.map(({ author }) => author))], NAMES_MAX);
+/** Leave out measurements, searches that found nothing, and what does not count against another's source. */
+function listShownFindings({ work: model, findings }: WeighedResults): WeighedFinding[] {
+  return findings.filter((finding) => {
+    const { outcome, reference, test, work, weight } = finding;
+    if (outcome === "pending" || !(reference.digest.length || isLink(finding) || !test)) return false;
+    if (work.author !== model.author) return isAdverse(finding) && (weight === "counts" || weight === "uncited");
+    return !test || (weight !== "itself" && (isLink(finding) || !finding.isDeclared));
+  });
+}
+
+/** Return other examiners' results that count, and found no link by the same test of the same two works (DS4). */
+function listOpposed({ findings }: WeighedResults, { claim, test, earlier, later }: WeighedFinding): Claim[] {
+  return findings
+    .filter((each) => each.test === test && isSameRoot(each.earlier, earlier) && isSameRoot(each.later, later))
+    .filter((each) => each.claim.author !== claim.author && each.outcome === "not-linked" && each.weight === "counts")
+    .map((each) => each.claim);
+}
+
+/** Return whether an examiner's test left a resemblance that a common base would explain. */
+function isExplained(finding: WeighedFinding): boolean {
+  const { test, outcome, weight, isDeclared, commonBases } = finding;
+  if (isLink(finding)) return weight === "common-base";
+  const isCompared = test === "imprint" && outcome === "inconclusive" && weight === "counts";
+  return isCompared && !isDeclared && commonBases.length > 0;
+}
+
+/** An author's result about its own later work counts against that work. For the earlier one it is only a claim. */
+function isClaim(result: WeighedResult): boolean {
+  if (isQuoted(result)) return true;
+  return "later" in result && result.later !== result.work && result.claim.author === result.later.author;
 }

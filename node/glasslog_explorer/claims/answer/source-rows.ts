@@ -1,25 +1,22 @@
 /** Word what a model's author says that it was made from, and what it does not state (AN5), as in `source_rows.py`. */
 
 import { type Sentence, say } from "../../sentences.ts";
-import { artifactKey, authorOf } from "../artifact.ts";
-import { describeRight, listBases, listData } from "../cards.ts";
-import { type Claim, distinct, filterKinds, flatMapAsync } from "../claim.ts";
+import { artifactKey, authorOf, findAttestationsAbout } from "../artifact.ts";
+import { type Claim, distinct, filterKinds } from "../claim.ts";
 import type { Claims } from "../claim-lookup.ts";
 import type { LoggedWork } from "../declared-bases.ts";
 import { resourceName, sentenceKey } from "../formatting.ts";
-import { type Lineage, listContents, listNodes } from "../lineage.ts";
-import { findDataset, isEdge, listFirstNames, type Source } from "../source-names.ts";
-import type { TrainingSummary } from "../training-summary.ts";
-import type { Card } from "../types.ts";
-import { type AnswerItem, makeItem, sortIndices } from "./rows.ts";
-import { findSourceWork, formatTitle, NAMES_MAX, type WorkNames } from "./work-names.ts";
+import { listRights } from "../licences.ts";
+import { type Lineage, listContents, listNodes, listOwnRuns, passesOnContents } from "../lineage.ts";
+import { findDataset, isEdge, type Source } from "../source-names.ts";
+import { listDistinct, type TrainingSummary } from "../training-summary.ts";
+import { type AnswerItem, makeItem, type Room, sortIndices } from "./rows.ts";
+import { findSourceWork, formatTitle, type WorkNames } from "./work-names.ts";
 
 /** The relations to a model that is not the parent. */
 const OTHER_RELATIONS = ["has-part", "has-teacher", "loaded", "generated-by"];
 /** These make a model from its bases alone. */
 const WITHOUT_TRAINING = ["quantized", "merge"];
-
-export type Cards = Record<Card["key"], Card>;
 
 /**
  * The direct sources of a model, by their role.
@@ -36,7 +33,7 @@ export class DeclaredSources {
   constructor(lineage: Lineage, training: TrainingSummary) {
     this.#lineage = lineage;
     this.bases = listBases(lineage);
-    [this.data] = listData({ lineage, training });
+    this.data = listData(lineage, training);
 
     // A base's relation says what was done to it. A run's parent has no such word.
     const bases = Map.groupBy(this.bases, ({ relation }) => (relation === "continued-from" ? "base" : relation));
@@ -69,13 +66,13 @@ export class DeclaredSources {
   }
 
   /** Return one item for each role that has a source. */
-  describe(names: WorkNames): AnswerItem[] {
+  describe(names: WorkNames, room: Room): AnswerItem[] {
     const items: AnswerItem[] = [];
     for (const [role, sources] of this.#groups) {
       const described = sources.map((source) => this.#describeSource(source, names));
       const phrases = distinct(described, sentenceKey);
       if (phrases.length === 0) continue;
-      const sentence = say(`answer.made.${role}`, { names: listFirstNames(phrases, NAMES_MAX), count: phrases.length });
+      const sentence = say(`answer.made.${role}`, { names: room.joinNames(phrases), count: phrases.length });
       items.push(makeItem([sentence], sortIndices(sources.map(({ by }) => by.index))));
     }
     return items;
@@ -101,39 +98,42 @@ export class DeclaredSources {
   }
 }
 
-/** Return the data of the author's summary of training data, if no run names any (Q16). */
-export async function describeDataSummary(
-  claims: Claims,
-  sources: DeclaredSources,
-  dataCard: Card,
-): Promise<AnswerItem[]> {
-  if (sources.data.length > 0) return [];
-  const [summary] = filterKinds(await listCited(claims, dataCard), "content-summary:v1");
-  if (!summary) return [];
-  const phrases = summary.predicate.sources.flatMap(({ datasets, category }) => {
+/** Return the base models that the model declares, or else those that its runs declare. */
+function listBases(lineage: Lineage): Source[] {
+  const runs = listOwnRuns(lineage);
+  const sources = [...lineage.edges, ...lineage.named].filter(
+    (source) => source.kind === "model" && source.relation !== "has-part" && passesOnContents(source),
+  );
+  const declared = sources.filter(({ target }) => artifactKey(target) === artifactKey(lineage.root));
+  return declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)));
+}
+
+/** Return the data of all stages in order; none if the model's own runs state none, so that it cannot pass for all. */
+function listData(lineage: Lineage, training: TrainingSummary): Source[] {
+  const runs = listOwnRuns(lineage);
+  const own = [...lineage.edges, ...lineage.named].filter(
+    ({ relation, target }) => relation === "trained-on" && runs.has(artifactKey(target)),
+  );
+  if (own.length === 0) return [];
+  return listDistinct([...training.data, ...own]);
+}
+
+export type DataSummary = Claim<"content-summary:v1">;
+
+/** Return the author's latest summary of the model's training data, if it names any source. */
+export async function findDataSummary(claims: Claims, { root }: Lineage, author: string): Promise<DataSummary | null> {
+  const summaries = await findAttestationsAbout(claims, root, "content-summary:v1", author);
+  const latest = (await claims.effective(summaries.filter((summary) => summary.author === author))).at(-1);
+  return latest?.predicate.sources.length ? latest : null;
+}
+
+export function describeDataSummary({ predicate, index }: DataSummary, room: Room): AnswerItem {
+  const phrases = predicate.sources.flatMap(({ datasets, category }) => {
     if (datasets.length === 0) return [say(`model.source.${category}`)];
     return datasets.map((dataset) => formatTitle(resourceName(dataset)));
   });
-  const names = listFirstNames(distinct(phrases, sentenceKey), NAMES_MAX);
-  return [makeItem([say("answer.made.summary", { names })], [summary.index])];
-}
-
-/** Return the result on a model's card (Q16), with its data and its author; nothing if there is none. */
-export async function describeEvaluation(claims: Claims, resultCard: Card): Promise<AnswerItem[]> {
-  const [evaluation] = filterKinds(await listCited(claims, resultCard), "evaluation:v1");
-  if (!evaluation) return [];
-  // Any member can choose the metric's name, so it is quoted like a work's.
-  const { metric, value } = evaluation.predicate;
-  const result = say("model.card.result.value", { metric: formatTitle(metric), value });
-  return [makeItem([say("answer.evaluation", { result }), ...resultCard.detail], resultCard.indices)];
-}
-
-/** Return the attestations on which a card rests. */
-function listCited(claims: Claims, { indices }: Card): Promise<Claim[]> {
-  return flatMapAsync(indices, async (index) => {
-    const claim = await claims.at(index);
-    return claim ? [claim] : [];
-  });
+  const names = room.joinNames(distinct(phrases, sentenceKey));
+  return makeItem([say("answer.made.summary", { names })], [index]);
 }
 
 /** Return one item that lists what a reader would expect of the author, and the log does not have. */
@@ -141,12 +141,11 @@ export async function listUnstated(
   claims: Claims,
   lineage: Lineage,
   sources: DeclaredSources,
-  cards: Cards,
   training: TrainingSummary,
-  { hasRun }: { hasRun: boolean },
+  { hasRun, hasSummary, hasResult }: { hasRun: boolean; hasSummary: boolean; hasResult: boolean },
 ): Promise<AnswerItem[]> {
   const hasBase = sources.bases.length > 0;
-  const hasData = cards.data.tone !== "missing";
+  const hasData = sources.data.length > 0 || hasSummary;
   const missing: Sentence[] = [];
   if (!hasBase && !hasData && !hasRun) missing.push(say("answer.unstated.origin"));
   else if (!hasData && sources.isTrained) missing.push(say("answer.unstated.data"));
@@ -155,22 +154,24 @@ export async function listUnstated(
   if (!hasRun && sources.isTrained) missing.push(say("answer.unstated.training"));
   const count = countUnnamedModels(lineage);
   if (count > 0n) missing.push(say("answer.unstated.models", { count }));
-  if (cards.result.tone === "missing") missing.push(say("answer.unstated.evaluation"));
+  if (!hasResult) missing.push(say("answer.unstated.evaluation"));
 
-  if (hasData && cards.rights.tone === "missing") {
-    missing.push(say("answer.unstated.licence"));
-  } else if (await lacksRight(claims, lineage, training.addSources(sources.data))) {
-    missing.push(say("answer.unstated.some-licences"));
-  }
+  const rights = await Promise.all(training.addSources(sources.data).map((source) => hasRight(claims.apart(), source)));
+  if (hasData && !rights.includes(true)) missing.push(say("answer.unstated.licence"));
+  else if (rights.includes(false)) missing.push(say("answer.unstated.some-licences"));
 
   if (missing.length === 0) return [];
   return [makeItem([say("site.claims.text", { text: { list: missing } })])];
 }
 
-/** Return whether no licence or other right is stated for one of these datasets. */
-async function lacksRight(claims: Claims, lineage: Lineage, data: readonly Source[]): Promise<boolean> {
-  const rights = await Promise.all(data.map((source) => describeRight(claims.apart(), lineage, source)));
-  return rights.some(({ value }) => !value);
+/** Return whether a licence or another right is stated for a dataset, by its author or by the author who cites it. */
+async function hasRight(claims: Claims, source: Source): Promise<boolean> {
+  const dataset = findDataset(source);
+  if (!dataset || !isEdge(source)) return false;
+  const { license, sourceCategory, rights } = dataset.predicate;
+  if (license || sourceCategory.includes("licensed-private") || rights.length > 0) return true;
+  const granted = await listRights(claims, source.source);
+  return granted.some(({ author }) => author === dataset.author || author === source.by.author);
 }
 
 /** Return the number of models that the runs loaded and do not name. */

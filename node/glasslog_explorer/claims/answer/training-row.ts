@@ -1,21 +1,21 @@
 /** Word what was recorded of a model's training, its breaks and its replays (AN6), as in `training_row.py`. */
 
 import { type Sentence, say } from "../../sentences.ts";
-import { listOwnRuns } from "../answers.ts";
 import { artifactKey, artifactOf } from "../artifact.ts";
 import type { Seam } from "../declarations.ts";
-import type { Recorded } from "../headline.ts";
-import { countChanged, type ReplayedRun } from "../headline-points.ts";
-import type { Lineage } from "../lineage.ts";
+import { type Lineage, listOwnRuns } from "../lineage.ts";
 import { findUnlinked, listGaps, type RecordedRun, reliesOnConversion } from "../replay-coverage.ts";
 import { listHeads, type WeighedReplay } from "../replay-weighing.ts";
 import type { WeighedResults } from "../result-weighing.ts";
-import { type AnswerItem, type Candidate, countOthers, makeItem, select, sortIndices } from "./rows.ts";
+import type { Recorded, ReplayedRun } from "./recorded-runs.ts";
+import { type AnswerItem, type Candidate, countOthers, makeItem, type Room, sortIndices } from "./rows.ts";
 import { formatTitle } from "./work-names.ts";
 
 /** Limits: the runs with a break, and the replays. */
 const BREAKS_MAX = 2;
 const REPLAYS_MAX = 2;
+/** The recorder's reason names the first tensor that changed, and counts the others. */
+const CHANGED_TENSORS = /^changed by something other than a recorded step: \S+(?: and ([0-9][0-9,]{0,10}) more)?/;
 
 /**
  * Words the runs of one model.
@@ -28,8 +28,10 @@ export class TrainingRow {
   readonly #recorded: Recorded;
   readonly #ownHeads: Set<string>;
   readonly #ownRuns: RecordedRun[];
+  readonly #room: Room;
 
-  constructor(lineage: Lineage, results: WeighedResults, recorded: Recorded) {
+  constructor(lineage: Lineage, results: WeighedResults, recorded: Recorded, room: Room) {
+    this.#room = room;
     this.#results = results;
     this.#recorded = recorded;
     this.#ownHeads = listOwnHeads(lineage);
@@ -77,7 +79,7 @@ export class TrainingRow {
     const broken = this.#recorded.runs.filter((run) => listGaps(run).length > 0 || findUnlinked(run));
     // The largest change is shown, so that small ones cannot hide it.
     broken.sort((one, other) => countMostChanged(other) - countMostChanged(one) || one.claim.index - other.claim.index);
-    const items = broken.slice(0, BREAKS_MAX).map((run) => this.#describeBreak(run));
+    const items = this.#room.take(broken, BREAKS_MAX).map((run) => this.#describeBreak(run));
     return [...items, ...countOthers(broken.length - items.length)];
   }
 
@@ -139,7 +141,7 @@ export class TrainingRow {
       const sentences = this.#locate(run, [say("answer.replay.unable", { author })]);
       candidates.push({ author, item: makeItem(sentences, [index]) });
     }
-    const { items, others } = select(candidates, REPLAYS_MAX);
+    const { items, others } = this.#room.select(candidates, REPLAYS_MAX);
     return [...items, ...countOthers(others)];
   }
 
@@ -185,4 +187,10 @@ function headOf({ run }: WeighedReplay): string {
 
 function countMostChanged(run: RecordedRun): number {
   return listGaps(run).reduce((most, { seam }) => Math.max(most, countChanged(seam)), 0);
+}
+
+/** Return how many tensors changed in a gap; 0 if its reason does not say. */
+function countChanged({ reason = "" }: Seam): number {
+  const found = CHANGED_TENSORS.exec(reason);
+  return found ? 1 + Number((found[1] ?? "0").replaceAll(",", "")) : 0;
 }

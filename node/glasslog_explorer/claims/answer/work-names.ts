@@ -6,10 +6,8 @@ import type { ArtifactRef } from "../artifact-ref.ts";
 import { type LoggedWork, toWork } from "../declared-bases.ts";
 import { sentenceKey, truncate } from "../formatting.ts";
 import type { Edge, Lineage } from "../lineage.ts";
-import { findCitedPart, findHubReference, listFirstNames } from "../source-names.ts";
+import { findCitedPart, findHubReference } from "../source-names.ts";
 
-/** The most names in one list. The rest are counted. */
-export const NAMES_MAX = 3;
 const DIGEST_SHOWN = 16;
 const PLAIN_NAME = /^\w[\w.+/-]*$/;
 
@@ -38,12 +36,6 @@ export class WorkNames {
       name = say("answer.name.digest", { name, digest: artifactKey(work).slice(0, DIGEST_SHOWN) });
     }
     return linkName(name, this.#pages.get(identify(work)));
-  }
-
-  /** Return the names of the first works, and count the others. */
-  join(works: readonly LoggedWork[]): Sentence {
-    const names = works.map((work) => this.name(work));
-    return listFirstNames(names, NAMES_MAX);
   }
 }
 
