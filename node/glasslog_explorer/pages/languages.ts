@@ -21,6 +21,7 @@ function readCatalogue(tag: string): Catalogue {
 }
 
 const ENGLISH = readCatalogue("en");
+export const ENGLISH_LANGUAGE = new Language("en", ENGLISH);
 
 function open(tag: string): Language {
   const catalogue = tag === "en" ? ENGLISH : readCatalogue(tag);

@@ -1,13 +1,17 @@
 /** The search box and the results for a name, a URL, a lab or a digest. */
 
+import { describeEntry } from "../claims/index.ts";
 import { searchUnclaimed } from "../claims/status.ts";
 import { GRADE, gradeNames, isResult, parseQuery, QUERY_MAX } from "../search/matching.ts";
+import type { CreditedEntry } from "../search/types.ts";
 import { say } from "../sentences.ts";
+import { fromHex } from "../verifier/bytes.ts";
 import { isPublisherName } from "../verifier/fields.ts";
-import { aside, button, paragraph, section, sources } from "./components.ts";
+import { aside, button, code, paragraph, section, sources } from "./components.ts";
 import { type Child, element, plainText } from "./dom.ts";
 import { listByStanding } from "./entries.ts";
 import { feedFrom, groupOfPins, groupOfPublishers } from "./lists.ts";
+import { readAbbreviatedDigest, readPrintedName } from "./printed-names.ts";
 import { publisherRow } from "./publishers.ts";
 import { isPinned, type Row, SHORT_LOG, showListing } from "./results.ts";
 import { goTo, href, readDigest } from "./routes.ts";
@@ -17,6 +21,10 @@ import { type Visit, visit } from "./session.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 export { showList } from "./lists.ts";
+
+const RUN_TYPE = "urn:glasslog:predicate:training-run:v1";
+/** The button that searches all entries finds any further ones. */
+const RUNS_MAX = 8;
 
 /** Return a search form. The header has a small one; the home page and the results have a large one. */
 export function searchBox(text = "", size: "small" | "large" = "small"): HTMLElement {
@@ -38,13 +46,33 @@ export const showSearch: Page = async (screen, argument) => {
   const text = argument.trim().slice(0, QUERY_MAX);
   screen.begin(say("site.look-up.go"), searchBox(text, "large"));
   const opened = await visit();
-  const digest = readDigest(text);
-  const publisher = digest && (await publisherRow(opened, digest));
-  const lead = digest
-    ? [section(say("site.search.publishers"), publisher), await describeIdentity(opened, { digests: [digest] })]
-    : await searchNames(screen, opened, text, opened.log.size <= SHORT_LOG);
-  await screen.answer(opened, text, lead);
+  await screen.answer(opened, text, await search(screen, opened, text));
 };
+
+async function search(screen: Screen, opened: Visit, typed: string): Promise<Child> {
+  const text = await readPrintedName(opened, typed);
+  const start = readAbbreviatedDigest(text);
+  const digest = readDigest(text);
+  if (digest && !start) return describeDigest(opened, digest);
+
+  const names = () => searchNames(screen, opened, text, opened.log.size <= SHORT_LOG);
+  if (!start) return names();
+  // A name or a log index can consist of the same characters as a digest.
+  const { digests, isComplete } = await opened.finder.completeDigest(start);
+  if (digests.length === 0)
+    return [paragraph(say(isComplete ? "site.search.no-digest" : "site.search.part-digest")), await names()];
+  const describe = async (hex: string) =>
+    element("section", {}, aside(code(hex)), await describeDigest(opened, fromHex(hex)));
+  return [
+    aside(say("site.search.abbreviated"), !isComplete && say("site.search.part-digest")),
+    await Promise.all(digests.map(describe)),
+  ];
+}
+
+async function describeDigest(opened: Visit, digest: Uint8Array): Promise<Child> {
+  const publisher = await publisherRow(opened, digest);
+  return [section(say("site.search.publishers"), publisher), await describeIdentity(opened, { digests: [digest] })];
+}
 
 /** A short log is searched `withoutLists`, which costs little there and relies on no server (J21). */
 async function searchNames(screen: Screen, opened: Visit, text: string, withoutLists: boolean): Promise<Child> {
@@ -68,13 +96,22 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
       return hits.map((hit) => ({ ...hit, grade: gradeNames(query, { kind: "model", names: [hit.suspect.name] }) }));
     },
   };
+  const runs = {
+    hasMore: true,
+    async next() {
+      const found = await finder.find({ by: "name", text: query.path, type: RUN_TYPE }, { most: RUNS_MAX });
+      this.hasMore = false;
+      const grade = (entry: CreditedEntry) => gradeNames(query, { kind: "run", names: [describeEntry(entry).title] });
+      return found.entries.map((entry) => ({ entry, grade: grade(entry) }));
+    },
+  };
   const isFound = ({ grade }: Row) => isResult(query, grade);
   const groupOf = (kind: Row["kind"]) => ({
     heading: say(`site.list.${kind}`),
     takes: (row: Row) => isFound(row) && !row.isOfPublisher && !isPinned(row) && row.kind === kind,
   });
   const rows = await showListing(screen, opened, {
-    feeds: [feedFrom(labs.sort((lab, other) => lab.grade - other.grade)), ...searches, unclaimed],
+    feeds: [feedFrom(labs.sort((lab, other) => lab.grade - other.grade)), ...searches, unclaimed, runs],
     filters: ["model", "dataset", "lab", "flagged"],
     groups: [
       groupOf("model"),
@@ -106,7 +143,6 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
     /^\d{1,15}$/.test(text) && Number(text) < log.size && paragraph(sources([Number(text)])),
     element("div", { class: "small" }, aside(say("site.search.names"))),
     rows,
-    /^(\w+:)?[0-9a-f]{12,}(…|\.\.\.)?$/i.test(text) && paragraph(say("site.search.part-digest")),
     screen.action(say("site.search.all"), others),
     element(
       "div",

@@ -75,6 +75,17 @@ export class Bundle {
     });
   }
 
+  /** Return the digests and attestation IDs that begin with these hexadecimal digits. */
+  listDigests(start: string): string[] {
+    const digests = [...this.ids];
+    // Most bundles are ruled out without being decoded. A digest is stored as bytes, or by another type as text.
+    const bytes = fromHex(start.slice(0, start.length - (start.length % 2)));
+    if (this.#has(bytes) || this.#text.toLowerCase().includes(start)) {
+      digests.push(...this.terms.flatMap(({ subject = [], mention = [] }) => [...subject, ...mention]));
+    }
+    return digests.filter((digest) => digest.startsWith(start));
+  }
+
   /** Return the matching leaves in log order. Most bundles are ruled out without being decoded. */
   hits(question: Question): { index: number; terms: Terms }[] {
     const { where } = question;

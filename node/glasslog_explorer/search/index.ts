@@ -1,5 +1,7 @@
 /** Search a verified log through its static index and its newest, unindexed leaves (J12 to J14). */
 
+import { RULES } from "../verifier/clock-rule.ts";
+import { noteDamage } from "../verifier/damage.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import { asRefusal } from "../verifier/refusal.ts";
@@ -13,6 +15,7 @@ import {
   listAttesters,
 } from "./attested-index.ts";
 import { Bundles } from "./bundles.ts";
+import { completeDigest } from "./digest-prefix.ts";
 import { type Head, IndexFolder, type Range, SMALL } from "./index-files.ts";
 import { type Question, questionOf, type Role } from "./keys.ts";
 import type { NameQuery } from "./matching.ts";
@@ -20,6 +23,7 @@ import { NameSearcher } from "./names.ts";
 import { Publishers } from "./publishers.ts";
 import { AHEAD_FOR_DIGESTS, QueryRunner, type SearchScope } from "./query.ts";
 import type {
+  CompletedDigests,
   Coverage,
   CreditedEntry,
   Finder,
@@ -40,6 +44,7 @@ const UNSTATED_LEAVES_READ = 2 * SMALL;
 const UNINDEXED_LEAVES_READ = 65_536;
 const SIGNPOST_RANGES_MAX = 4;
 const COUNTED_AT_ONCE = 32;
+const DECLARATIONS_MAX = 256;
 
 /** Return a finder for this log, and give the log its signposts. A copy without an index is searched too. */
 export async function openFinder(log: Log): Promise<Finder> {
@@ -55,6 +60,8 @@ export async function openFinder(log: Log): Promise<Finder> {
   const head = await heading;
   const reader = new IndexAttestationReader(log, folder, bundles);
   if (head?.size) log.signposts = signpostsOf(folder, head);
+  // A copy need not have an index, but one that has a list has lost the head.
+  if (head === null && tail > 0 && (await folder.list(tail).catch(() => null))) noteDamage(log.source, "index/head");
   const hinted = await reader.follow(head?.hints ?? []);
   const largest = hinted.reduce(
     (limit: Range[], { ranges }) => (ranges && endOf(ranges) > endOf(limit) ? ranges : limit),
@@ -66,7 +73,10 @@ export async function openFinder(log: Log): Promise<Finder> {
   const stated = reader.attested(largest, hinted);
   const unstated = head && log.size - endOf(stated) > UNSTATED_LEAVES_READ ? await folder.ranges(head.size) : [];
   const further = unstated.filter(({ end }) => endOf(stated) < end && end <= log.size);
-  return new IndexFinder(log, folder, bundles, { stated, further, judge: () => judge(unstated) });
+  const finder = new IndexFinder(log, folder, bundles, { stated, further, judge: () => judge(unstated) });
+  let declarations: Promise<number[]> | undefined;
+  log.signposts = { ...log.signposts, listDeclarations: () => (declarations ??= finder.listDeclarations()) };
+  return finder;
 }
 
 /** The ranges that more than f validators attested, the later ranges, and the attestations of the former. */
@@ -77,7 +87,7 @@ interface Lists {
 }
 
 class IndexFinder implements Finder {
-  readonly log: Log;
+  log: Log;
   readonly withheld: WithheldEntries;
   readonly #folder: IndexFolder;
   readonly #bundles: Bundles;
@@ -139,6 +149,22 @@ class IndexFinder implements Finder {
 
   publisher(nameOrId: string | Uint8Array): Promise<Publisher | null> {
     return this.#publishers.find(nameOrId);
+  }
+
+  /** Return the first log indices at which members declare the clock rule. They are hints, so a failure gives none. */
+  async listDeclarations(): Promise<number[]> {
+    const question: Question = { wanted: [{ roles: ["type"], value: RULES }] };
+    const runner = new QueryRunner(this.#folder, this.#bundles, question, { most: DECLARATIONS_MAX });
+    try {
+      return (await runner.run(this.#scope)).indexes;
+    } catch (error) {
+      asRefusal(error);
+      return [];
+    }
+  }
+
+  completeDigest(start: string): Promise<CompletedDigests> {
+    return completeDigest({ folder: this.#folder, bundles: this.#bundles, scope: this.#scope }, start);
   }
 
   /** Return the matching entries as members logged them, with the stand-ins of restated ones. */

@@ -35,6 +35,7 @@ const PACKAGE = /^pkg:\/*([a-z][a-z0-9.+-]*)\/([^@?#]+)(?:@([^?#]*))?/i;
 const ADDRESS = /^[a-z][a-z0-9.+-]*:\/\/(?:www\.)?([^?#]+)/i;
 const PLAIN = /^(?:(datasets)\/)?([\w.-]+\/[\w.-]+)(?:@([\w.-]+))?\/?$/i;
 const REPOSITORY = /^hf:\/\/((?:\w[\w.-]{0,95}\/)?\w[\w.-]{0,95})\/*$/i;
+const TITLE = /^(.+)@([^@]+)$/s;
 const COMMIT = /^[0-9a-f]{7,40}$/;
 
 /** A parsed query. A reference, such as a URL or `owner/name`, means one repository or package. */
@@ -51,6 +52,7 @@ export interface Named {
   kind: string;
   names: string[];
   isOfPublisher?: boolean;
+  version?: string | undefined;
 }
 
 /** Words to try, with the grades for whole words, prefixes, infixes and near misses. */
@@ -74,6 +76,15 @@ export function parseQuery(typed: string): NameQuery {
   if (address) return refer(unquote(address[1] ?? "").replace(/\/+$/, ""), "url", "");
   if (plain) return refer(plain[2] ?? "", "", plain[1] ? "dataset" : "", plain[3]);
   return { ...refer(text, "", ""), isReference: false };
+}
+
+/** Read free text as `NAME@VERSION`, as commands and pages print a model; null if it has no version. */
+function readTitle({ path, isReference }: NameQuery): NameQuery | null {
+  const [, name, version] = TITLE.exec(path) ?? [];
+  if (isReference || name === undefined || version === undefined) return null;
+  const unwrapped = version.replace(WRAPPING, "").toLowerCase();
+  if (!unwrapped) return null;
+  return { path: name.replace(WRAPPING, ""), isReference: false, registry: "", kind: "", version: unwrapped };
 }
 
 /** Return the repository of an `hf://` source; null unless it is a well-formed name of a model's repository. */
@@ -104,14 +115,14 @@ function spell(text: string): string[] {
   return [...new Set([text, text.replace(/(?<=[A-Za-z])[-_ .](?=[A-Za-z])/g, "")])];
 }
 
-export function listVariants({ path, isReference }: NameQuery): Variant[] {
+export function listVariants(query: NameQuery): Variant[] {
+  const { path, isReference } = query;
   const variants = (text: string, ...grades: number[]) =>
     spell(text).map((spelling) => ({ words: wordsOfQuery(spelling), grades }));
+  const name = isReference ? path.slice(path.lastIndexOf("/") + 1) : readTitle(query)?.path;
   return [
     ...variants(path, GRADE.words, GRADE.prefix, GRADE.infix, GRADE.near),
-    ...(isReference
-      ? variants(path.slice(path.lastIndexOf("/") + 1), GRADE.name, GRADE.name, GRADE.near, GRADE.near)
-      : []),
+    ...variants(name ?? "", GRADE.name, GRADE.name, GRADE.near, GRADE.near),
   ].filter(({ words }) => words.length);
 }
 
@@ -129,12 +140,20 @@ export function readNamed({ type, subjects, value }: Statement): Named | null {
     ...["name", "domain"].map((name) => field(field(predicate, "organisation"), name)),
     ...(field(inner, "predicateType") === PIN_TYPE ? listSourceNames(predicate) : []),
   ].flatMap((name) => (typeof name === "string" && name ? [cut(name, NAME_MAX)] : []));
-  return { kind, names: [...new Set(names)], isOfPublisher: type === ENVELOPE_TYPE || kind === "publisher" };
+  const version = field(predicate, "version");
+  return {
+    kind,
+    names: [...new Set(names)],
+    isOfPublisher: type === ENVELOPE_TYPE || kind === "publisher",
+    version: typeof version === "string" ? version : undefined,
+  };
 }
 
 /** Return how well names match a query; Infinity if they do not. */
-export function gradeNames(query: NameQuery, { kind, names }: Named): number {
-  if ((!query.kind || query.kind === kind) && names.some((name) => isSame(query, parseQuery(name)))) return GRADE.exact;
+export function gradeNames(query: NameQuery, { kind, names, version = "" }: Named): number {
+  const readings = [query, readTitle(query)].filter((reading) => reading !== null);
+  const isNamed = (name: string) => readings.some((reading) => isSame(reading, parseQuery(name), version));
+  if ((!query.kind || query.kind === kind) && names.some(isNamed)) return GRADE.exact;
   const words = names.flatMap((name) => spell(name.replace(/^pkg:[^/]*\/([^@]*).*/s, "$1"))).flatMap(wordsOfName);
   const best = (sought: string) => Math.min(...words.map((word) => compareWords(sought, word)));
   return Math.min(...listVariants(query).map(({ words, grades }) => grades[Math.max(...words.map(best))] ?? Infinity));
@@ -145,7 +164,8 @@ export function isResult(query: NameQuery, grade: number): boolean {
   return grade <= (query.isReference ? GRADE.exact : GRADE.infix);
 }
 
-function isSame({ path, registry, version }: NameQuery, stated: NameQuery): boolean {
+/** `attested` is the attestation's own version, which its package URL need not repeat. */
+function isSame({ path, registry, version }: NameQuery, stated: NameQuery, attested: string): boolean {
   const isCommit =
     COMMIT.test(version) &&
     COMMIT.test(stated.version) &&
@@ -154,7 +174,7 @@ function isSame({ path, registry, version }: NameQuery, stated: NameQuery): bool
     path !== "" &&
     path.toLowerCase() === stated.path.toLowerCase() &&
     (registry === stated.registry || !registry || (!stated.registry && stated.isReference)) &&
-    (!version || version === stated.version || isCommit)
+    (!version || version === stated.version || version === attested.toLowerCase() || isCommit)
   );
 }
 

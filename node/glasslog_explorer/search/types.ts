@@ -146,12 +146,19 @@ export interface NameSearch {
   readonly listed: number;
 }
 
+/** The digests that begin with some digits, in hexadecimal. `isComplete`: the log has no others. */
+export interface CompletedDigests {
+  digests: string[];
+  isComplete: boolean;
+}
+
 export interface Finder {
-  /** The log that it searches. */
-  readonly log: Log;
+  /** The log that it searches. A later checkpoint of the same size may take its place. */
+  log: Log;
   readonly withheld: MetStubs;
   searchNames(query: NameQuery, options: NameOptions): NameSearch;
   find(query: Query, paging: Paging): Promise<SearchResult>;
+  completeDigest(start: string): Promise<CompletedDigests>;
   /** Like `Log.entry`, but credits an envelope, and returns the stand-in of a restated entry. */
   entry(index: number): Promise<CreditedEntry | null>;
   publisher(nameOrId: string | Uint8Array): Promise<Publisher | null>;

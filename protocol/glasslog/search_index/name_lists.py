@@ -40,6 +40,7 @@ class Named(NamedTuple):
     kind: str
     names: tuple[str, ...]
     is_of_publisher: bool = False
+    version: str = ""
 
 
 def read_named(leaf: bytes) -> Named | None:
@@ -72,7 +73,9 @@ def find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
         _field(organisation, "domain"),
     )
     names = {name[:_NAME_MAX]: None for name in stated if isinstance(name, str) and name}
-    return Named(_KINDS[type_uri], tuple(names), is_envelope or _KINDS[type_uri] == "publisher")
+    is_of_publisher = is_envelope or _KINDS[type_uri] == "publisher"
+    version = _field(predicate, "version")
+    return Named(_KINDS[type_uri], tuple(names), is_of_publisher, version if isinstance(version, str) else "")
 
 
 def _field(value: Value, name: str) -> Value:

@@ -29,6 +29,7 @@ _HUB = re.compile(
 _PACKAGE = re.compile(r"pkg:/*([a-z][a-z0-9.+-]*)/([^@?#]+)(?:@([^?#]*))?", _OPTIONS)
 _ADDRESS = re.compile(r"[a-z][a-z0-9.+-]*://(?:www\.)?([^?#]+)", _OPTIONS)
 _PLAIN = re.compile(r"(?:(datasets)/)?([\w.-]+/[\w.-]+)(?:@([\w.-]+))?/?", _OPTIONS)
+_TITLE = re.compile(r"(.+)@([^@]+)", re.DOTALL)
 _COMMIT = re.compile("[0-9a-f]{7,40}")
 
 
@@ -54,17 +55,31 @@ class NameQuery:
     version: str = ""
 
     @cached_property
+    def _title(self) -> NameQuery | None:
+        """Free text as ``NAME@VERSION``, as commands and pages print a model; None if it has no version."""
+        found = _TITLE.fullmatch(self.path)
+        if self.is_reference or self.version or found is None:
+            return None
+        version = found[2].strip(_WRAPPING).lower()
+        if not version:
+            return None
+        return NameQuery(found[1].strip(_WRAPPING), version=version)
+
+    @cached_property
     def variants(self) -> list[tuple[list[str], tuple[Grade, Grade, Grade, Grade]]]:
         """The word lists to try, each with its grades for whole words, prefixes, infixes and near misses."""
         texts = [(self.path, (Grade.WORDS, Grade.PREFIX, Grade.INFIX, Grade.NEAR))]
+        only_name = (Grade.NAME, Grade.NAME, Grade.NEAR, Grade.NEAR)
         if self.is_reference:
-            texts.append((self.path.rpartition("/")[2], (Grade.NAME, Grade.NAME, Grade.NEAR, Grade.NEAR)))
+            texts.append((self.path.rpartition("/")[2], only_name))
+        elif self._title is not None:
+            texts.append((self._title.path, only_name))
         spellings = [(each, grades) for text, grades in texts for each in dict.fromkeys([text, join_words(text)])]
         return [(words, grades) for text, grades in spellings if (words := list_query_words(text))]
 
     def grade(self, named: Named) -> Grade | None:
         """Return how well an attestation's names match; None if they do not."""
-        if self.kind in ("", named.kind) and any(self._is_same(parse_query(name)) for name in named.names):
+        if self.kind in ("", named.kind) and self._is_exact(named):
             return Grade.EXACT
         words = list_name_words(named)
         levels = [(_compare_all(sought, words), grades) for sought, grades in self.variants]
@@ -74,14 +89,20 @@ class NameQuery:
         """Return whether a match is a result. Any other is only a suggestion."""
         return grade <= (Grade.EXACT if self.is_reference else Grade.INFIX)
 
-    def _is_same(self, stated: NameQuery) -> bool:
+    def _is_exact(self, named: Named) -> bool:
+        if any(self._is_same(parse_query(name), named.version) for name in named.names):
+            return True
+        return self._title is not None and self._title._is_exact(named)
+
+    def _is_same(self, stated: NameQuery, attested: str) -> bool:
+        """``attested`` is the attestation's own version, which its package URL need not repeat."""
         short, long = sorted([self.version, stated.version], key=len)
         is_commit = bool(_COMMIT.fullmatch(short) and _COMMIT.fullmatch(long)) and long.startswith(short)
         return (
             bool(self.path)
             and self.path.lower() == stated.path.lower()
             and (self.registry == stated.registry or not self.registry or (not stated.registry and stated.is_reference))
-            and (self.version in ("", stated.version) or is_commit)
+            and (self.version in ("", stated.version, attested.lower()) or is_commit)
         )
 
 
