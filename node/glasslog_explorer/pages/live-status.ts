@@ -1,7 +1,8 @@
 /** The live status page for an operations room: signers, the state of the copies, and alerts. */
 
 import { signedAt } from "../claims/copy-age.ts";
-import { listAlerts } from "../claims/index.ts";
+import { findSubjects } from "../claims/entry-subjects.ts";
+import { type CitedSentence, listAlerts } from "../claims/index.ts";
 import { type SentenceValue, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
@@ -13,7 +14,16 @@ import { feedOf } from "./lists.ts";
 import { addRows, drawRow, readStatus } from "./results.ts";
 import { href } from "./routes.ts";
 import type { Page, PageContent, Screen } from "./screen.ts";
-import { type CopyComparison, compareWith, listOtherCopies, readAgain, refreshSession, type Visit } from "./session.ts";
+import {
+  type CopyComparison,
+  compareWith,
+  listOtherCopies,
+  readAgain,
+  refreshSession,
+  type Visit,
+  visit,
+} from "./session.ts";
+import { showWork } from "./status.ts";
 import { describeCompared } from "./verification-state.ts";
 
 /** Validators sign at least this often, even while the log is idle (specs/protocol/log.md, L9). */
@@ -38,8 +48,7 @@ export const showLiveStatus: Page = async (screen) => {
     aside(about, element("label", { class: "pause" }, pause, say("site.wall.pause"))),
   );
   try {
-    // Refresh before the first round too: a checkpoint that another page read minutes ago would look like an outage.
-    for (let opened = await refreshSession(); screen.isLive; opened = await refreshSession()) {
+    for (let opened = await visit(); screen.isLive; opened = await refreshSession()) {
       const next = waitForRound(screen);
       await screen.show(opened, await describeRound(opened));
       await next;
@@ -88,6 +97,14 @@ async function listReleases(opened: Visit): Promise<Child> {
   return rows.length > 0 && element("ul", { class: "entries rows" }, await Promise.all(rows));
 }
 
+/** Render an alert, with the state of the model, pin or dataset that its entry is about. */
+async function showAlert(opened: Visit, alert: CitedSentence): Promise<Child> {
+  const [index] = alert.indices;
+  const entry = index === undefined ? null : await opened.finder.entry(index);
+  const [work] = entry ? (await findSubjects(opened.finder, entry)).works : [];
+  return [work && paragraph(await showWork(opened, work)), citedSentence(alert)];
+}
+
 async function describeRound(opened: Visit): Promise<PageContent> {
   const { log, finder } = opened;
   const time = { time: signedAt(log), clock: true };
@@ -106,7 +123,7 @@ async function describeRound(opened: Visit): Promise<PageContent> {
     silent.length > 0 && say("site.wall.silent", { names: { list: silent, and: true } }),
     ...compared.map((comparison) => comparison.relation === "unknown" && describeCompared(comparison, log.size)),
   ]);
-  const alerts = list(stated.map(citedSentence), "entries");
+  const alerts = list(await Promise.all(stated.map((alert) => showAlert(opened, alert))), "entries");
   const hasAlerts = stated.some(({ indices }) => indices.length);
   const copies = list(compared.map((comparison) => describeCompared(comparison, log.size)));
   return {

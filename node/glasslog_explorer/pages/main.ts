@@ -15,11 +15,11 @@ import { chooseLanguage, chosenTag, LANGUAGES } from "./languages.ts";
 import { showLiveStatus } from "./live-status.ts";
 import { searchBox, showList, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
-import { NETWORK } from "./network.ts";
 import { showPin } from "./pin.ts";
+import { changePage, type Position } from "./position.ts";
 import { href, readPlace } from "./routes.ts";
-import { DEMO, focusHeading, MAIN, MARK, type Page, Screen } from "./screen.ts";
-import { forgetWithheld } from "./session.ts";
+import { DEMO, focusHeading, MAIN, MARK, ORIGIN, type Page, Screen } from "./screen.ts";
+import { beginPage } from "./session.ts";
 import { showText } from "./text.ts";
 
 const PAGES = new Map<string, Page>(
@@ -73,7 +73,7 @@ function showFooter(): void {
   const live = element("a", { href: href("wall") }, say("site.wall.title"));
   const about = [
     paragraph(say("site.footer.limits"), say("site.footer.coverage")),
-    paragraph(say("site.origin", { origin: NETWORK.origin }), live),
+    paragraph(ORIGIN, live),
     chosenTag() !== "en" && paragraph(say("site.translated"), code(`sentences/${chosenTag()}.json`)),
   ];
   fill(footer, element("div", {}, about), element("label", {}, joined([say("site.language"), languages])));
@@ -86,13 +86,13 @@ function dismissMark(): void {
   addEventListener("click", (event) => event.composedPath().includes(MARK) || close());
 }
 
-function showPage(): void {
+function showPage(position?: Position): void {
   const { page, argument } = readPlace();
   const screen = new Screen(() => {
     showPage();
     focusHeading();
-  });
-  forgetWithheld();
+  }, position);
+  beginPage();
   showHeader();
   showFooter();
   document.body.dataset.page = PAGES.has(page) ? page : "home";
@@ -118,9 +118,9 @@ function catchDrops(): void {
 
 document.getElementById("unrun")?.replaceWith(header, DEMO, MAIN, footer);
 addEventListener("hashchange", () => {
-  showPage();
+  showPage(changePage());
   focusHeading();
 });
 catchDrops();
 dismissMark();
-showPage();
+showPage(changePage());

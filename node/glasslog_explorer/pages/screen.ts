@@ -5,10 +5,12 @@ import { Refusal } from "../verifier/refusal.ts";
 import { button } from "./components.ts";
 import { type Child, element, fill, joined, plainText } from "./dom.ts";
 import { describeDemo, labelOwnPolicy, showControl } from "./independence.ts";
+import { keepFocus, type Position, restorePosition } from "./position.ts";
 import { compareWithSome, type Visit } from "./session.ts";
 import {
   describeCautions,
   describeCompared,
+  describeDamage,
   describeFailure,
   markChecked,
   markUnchecked,
@@ -49,6 +51,7 @@ const SLOTS = {
 const heading = element("h1", { tabindex: "-1" });
 const form = element("div");
 const state = element("div", { role: "status" });
+const damage = element("div");
 const titles = element("div", {}, SLOTS.kicker, heading, SLOTS.byline, form);
 export const MAIN = element(
   "main",
@@ -62,6 +65,8 @@ export const MAIN = element(
 export const MARK = element("div", { class: "mark" });
 /** Says above every page that the log is a demo. The verified validators replace those of the trust policy. */
 export const DEMO = element("aside", { class: "demo-banner" });
+/** The log's name, in the footer. The page's own settings have one too, but nobody signs those. */
+export const ORIGIN = element("span");
 let label = labelOwnPolicy();
 
 function fillSlots(content: PageContent): void {
@@ -74,12 +79,15 @@ export class Screen {
   readonly again: () => void;
   #title: SentenceValue = say("site.name");
   #hasFailed = false;
+  #position: Position | undefined;
 
-  /** `again` shows the same page on a new screen. */
-  constructor(again: () => void) {
+  /** `again` shows the same page on a new screen. `position` is where the reader left this page. */
+  constructor(again: () => void, position?: Position) {
     this.again = again;
+    this.#position = position;
     current = this;
     fill(form);
+    fill(ORIGIN);
     fillSlots({});
     fill(DEMO, describeDemo(label));
     fill(MARK, markUnchecked("checking"));
@@ -114,13 +122,19 @@ export class Screen {
     if (!this.isLive) return;
     const copies = element("span", {}, say("site.copy.waiting"));
     name(content.title ?? this.#title);
-    fillSlots(content);
     label = visit.log.independence;
-    fill(DEMO, describeDemo(label));
-    fill(state, showControl(visit.controlled), describeCautions(visit, coverage));
-    fill(MARK, markChecked(visit, coverage, copies, MARK.querySelector("[open]") !== null));
+    keepFocus(() => {
+      fillSlots(content);
+      fill(DEMO, describeDemo(label));
+      fill(ORIGIN, say("site.origin", { origin: visit.log.origin }));
+      fill(damage, describeDamage(this.again));
+      fill(state, damage, showControl(visit.controlled), describeCautions(visit, coverage));
+      fill(MARK, markChecked(visit, coverage, copies, MARK.querySelector("[open]") !== null));
+    });
+    if (this.#position) restorePosition(this.#position);
+    this.#position = undefined;
     MAIN.dataset.state = "checked";
-    compareWithSome(visit.log).then(
+    compareWithSome(visit).then(
       (all) =>
         fill(
           copies,
@@ -151,6 +165,7 @@ export class Screen {
     name(this.#title);
     const failure = error instanceof Refusal ? error.state : "unable";
     fillSlots({});
+    fill(ORIGIN);
     fill(state, describeFailure(error, this.again));
     fill(MARK, markUnchecked(failure));
     MAIN.dataset.state = failure;
@@ -161,6 +176,8 @@ export class Screen {
     fill(place, element("p", { class: "soft" }, say("site.checking")));
     try {
       fill(place, await work());
+      // Saving a proof reads files that the page itself did not need.
+      keepFocus(() => fill(damage, describeDamage(this.again)));
     } catch (error) {
       if (error instanceof Refusal && error.state === "contradicts") this.fail(error);
       fill(place, describeFailure(error, this.again));

@@ -5,6 +5,7 @@
 import { openFinder } from "../search/index.ts";
 import type { Finder } from "../search/types.ts";
 import { fromHex, toHex } from "../verifier/bytes.ts";
+import { forgetDamage, listDamage, noteDamage } from "../verifier/damage.ts";
 import { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { webSource } from "../verifier/sources.ts";
@@ -34,17 +35,25 @@ const OTHERS_LIMITS = { silence: 4_000 };
 let source: Source | null = location.protocol === "file:" ? null : webSource(HERE);
 let mayBeOlder = false;
 let opened: Promise<Visit> | undefined;
+/** The last visit that was verified. Each later checkpoint must extend it. */
+let latest: Visit | undefined;
 let fork: Refusal | undefined;
-const comparisons = new WeakMap<Log, Promise<CopyComparison[]>>();
+const comparisons = new WeakMap<Finder, Promise<CopyComparison[]>>();
 
 /** Thrown if the page was opened from disk, where browsers do not let it read neighbouring files. */
 export class NoSource extends Error {}
 
-/** Return the session that all pages share. After a fork was seen, there is no session. */
+/** Return the log at the checkpoint that the current page reads. After a fork was seen, there is no session. */
 export function visit(): Promise<Visit> {
   if (fork) return Promise.reject(fork);
-  opened ??= open();
-  return opened;
+  if (opened) return opened;
+  const opening = (latest ? advance(latest) : open()).then((visited) => {
+    // Meanwhile the reader may have chosen another page or another copy.
+    if (opened === opening) latest = visited;
+    return visited;
+  });
+  opened = opening;
+  return opening;
 }
 
 /** Start again at the next `visit`, with another copy or with the same copy, optionally accepting an older one. */
@@ -52,26 +61,42 @@ export function readAgain(choice: { source?: Source; mayBeOlder?: boolean } = {}
   source = choice.source ?? source;
   mayBeOlder = choice.mayBeOlder ?? false;
   opened = undefined;
+  latest = undefined;
+  if (source) forgetDamage(source);
 }
 
-/** Begin another page, which names only the withheld entries that its own searches meet. */
-export function forgetWithheld(): void {
-  opened?.then(({ finder }) => finder.withheld.forget()).catch(() => {}); // the page reports a failed visit
+/**
+ * Begin another page. It reads the newest checkpoint, so that a tab that stays open misses no withdrawal, and it names
+ * only the withheld entries that its own searches meet.
+ */
+export function beginPage(): void {
+  opened = undefined;
+  latest?.finder.withheld.forget();
+}
+
+/** Return the files of the copy that were found damaged, although the page could go on without them. */
+export function listDamagedFiles(): string[] {
+  return source ? listDamage(source) : [];
 }
 
 export function nameSource(): string {
   return source?.name ?? HERE;
 }
 
-/** Advance to the copy's newest checkpoint. */
-export async function refreshSession(): Promise<Visit> {
-  const before = await visit();
+/** Advance to the copy's newest checkpoint within a page. */
+export function refreshSession(): Promise<Visit> {
+  opened = undefined;
+  return visit();
+}
+
+async function advance(before: Visit): Promise<Visit> {
   const log = await before.log.refresh().catch(saveFork);
-  const finder = log.size === before.log.size ? before.finder : await openFinder(log);
   const controlled = await log.controlledEpochs();
   if (before.history !== "older") saveCheckpoint(log);
-  opened = Promise.resolve({ ...before, log, finder, controlled });
-  return opened;
+  if (log.size !== before.log.size) return { ...before, log, finder: await openFinder(log), controlled };
+  // The entries are the same, so the finder keeps what it has read. The signatures may be newer.
+  before.finder.log = log;
+  return { ...before, log, controlled };
 }
 
 async function open(): Promise<Visit> {
@@ -79,6 +104,7 @@ async function open(): Promise<Visit> {
   const seen = mayBeOlder ? undefined : recallSeen()?.note;
   const trust = { policy: NETWORK.policy, genesis: fromHex(NETWORK.genesis) };
   const log = await Log.open(source, trust, seen).catch(saveFork);
+  if (log.origin !== NETWORK.origin) noteDamage(source, "index.html");
   const history = mayBeOlder ? "older" : !saveCheckpoint(log) ? "unkept" : seen ? "continued" : "first";
   return { log, finder: await openFinder(log), controlled: await log.controlledEpochs(), history };
 }
@@ -102,12 +128,12 @@ export function listOtherCopies(): Copy[] {
   return NETWORK.copies.filter((copy) => copy.address !== nameSource());
 }
 
-/** Compare with a random sample of other copies, once per checkpoint. */
-export function compareWithSome(log: Log): Promise<CopyComparison[]> {
+/** Compare with a random sample of other copies, once for each size of the log. */
+export function compareWithSome({ log, finder }: Visit): Promise<CopyComparison[]> {
   const drawn = listOtherCopies().map((copy) => ({ copy, lot: Math.random() }));
   const some = drawn.sort((a, b) => a.lot - b.lot).map(({ copy }) => copy);
-  const compared = comparisons.get(log) ?? compareWith(log, some.slice(0, COMPARED));
-  comparisons.set(log, compared);
+  const compared = comparisons.get(finder) ?? compareWith(log, some.slice(0, COMPARED));
+  comparisons.set(finder, compared);
   return compared;
 }
 

@@ -9,7 +9,15 @@ import { filesSource, webSource } from "../verifier/sources.ts";
 import { button, command, downloadFile, dropZone, fold, icon, list, notice, paragraph } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { href } from "./routes.ts";
-import { type CopyComparison, listOtherCopies, NoSource, nameSource, readAgain, type Visit } from "./session.ts";
+import {
+  type CopyComparison,
+  listDamagedFiles,
+  listOtherCopies,
+  NoSource,
+  nameSource,
+  readAgain,
+  type Visit,
+} from "./session.ts";
 import { nameWithheld } from "./withheld.ts";
 
 export type State = "checked" | "unable" | "contradicts";
@@ -108,22 +116,37 @@ export function describeCompared(comparison: CopyComparison, size: number): Sent
   return say("site.copy.unknown", { name, why: say(`site.cause.${comparison.why.reason}`) });
 }
 
+/** Say that the copy is damaged, if it is. `again` reloads the page. */
+export function describeDamage(again: () => void): Child {
+  const files = listDamagedFiles();
+  if (files.length === 0) return null;
+  const choices = [offerChoice(say("site.next.again"), {}, again), ...offerOtherCopies(again)];
+  const about = paragraph(say("site.damaged.about", { files: { list: files } }));
+  return notice("flagged", say("site.damaged"), about, row(choices));
+}
+
+function offerChoice(label: Sentence, choice: Parameters<typeof readAgain>[0], again: () => void): HTMLElement {
+  return button(label, () => {
+    readAgain(choice);
+    again();
+  });
+}
+
+function offerOtherCopies(again: () => void): HTMLElement[] {
+  return listOtherCopies().map(({ name, address }) =>
+    offerChoice(say("site.next.copy", { name }), { source: webSource(address) }, again),
+  );
+}
+
 /** Say why nothing is shown, and what to do. `again` reloads the page. */
 export function describeFailure(error: unknown, again: () => void): HTMLElement {
-  const choose = (label: Sentence, choice: Parameters<typeof readAgain>[0]) =>
-    button(label, () => {
-      readAgain(choice);
-      again();
-    });
-  const others = listOtherCopies().map(({ name, address }) =>
-    choose(say("site.next.copy", { name }), { source: webSource(address) }),
-  );
+  const others = offerOtherCopies(again);
   if (error instanceof NoSource) return stateBox("unable", say("site.cause.disk"), askForFolder(again), row(others));
   if (!(error instanceof Refusal)) return stateBox("unable", say("site.cause.bug"), describeDetail(String(error)));
   const { reason, state, message, file } = error;
   const choices = [
-    choose(say("site.next.again"), {}),
-    reason === "older" && choose(say("site.next.read-older"), { mayBeOlder: true }),
+    offerChoice(say("site.next.again"), {}, again),
+    reason === "older" && offerChoice(say("site.next.read-older"), { mayBeOlder: true }, again),
     ...others,
   ];
   return stateBox(

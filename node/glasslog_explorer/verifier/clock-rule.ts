@@ -10,7 +10,7 @@ import { attempt, Refusal } from "./refusal.ts";
 import { areDigests } from "./statement.ts";
 import type { Value, ValueMap } from "./types.ts";
 
-const RULES = "urn:glasslog:predicate:validator-rules:v1";
+export const RULES = "urn:glasslog:predicate:validator-rules:v1";
 const WITHDRAWAL = "urn:glasslog:predicate:withdrawal:v1";
 const REASONS = ["error", "superseded", "rights", "consent-revoked", "safety", "order", "contamination", "other"];
 /** A validator that declares and withdraws the rule this often no longer counts as following it. */

@@ -389,7 +389,7 @@ export class Log {
     ]);
     const { validators, independence } = await epochs.around(height.ending.index, height.ending.epoch);
     if (independence.kind === "single-operator") return { ...height, rules: [], isOperators: true };
-    const rules = await this.#dates.rules(height.before ? height.before.index + 1 : 0, validators);
+    const rules = await this.#dates.rules(height.before ? height.before.index + 1 : 0, validators, this.signposts);
     return { ...height, rules, isOperators: false };
   }
 }

@@ -137,4 +137,6 @@ export type Condense = (parts: AsyncIterable<Uint8Array>) => Promise<Uint8Array>
 export interface Signposts {
   /** Return the nearest entry bundle after (step 1) or before (-1) this one that may have such a leaf. */
   nearest(kind: "header" | "ending", bundle: number, step: 1 | -1): Promise<number>;
+  /** Return log indices at which members declare the clock rule, to tell whether `dates/list` lacks one. */
+  listDeclarations?(): Promise<number[]>;
 }
