@@ -3,7 +3,6 @@
 import type { Finder, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
-import { describeReplay } from "./answers.ts";
 import { type Claim, digestOf, flatMapAsync, inLogOrder, prioritize, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeEvidence, EVIDENCE_TYPE } from "./entry.ts";
@@ -12,6 +11,7 @@ import { examine } from "./findings.ts";
 import { displayName, joinSentences, withdrawalValues } from "./formatting.ts";
 import { GRADED, gradeLogged } from "./grading.ts";
 import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
+import { describeReplay } from "./result-sentences.ts";
 import { describeNotice, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, LabPage } from "./types.ts";
 import { listStanding } from "./withdrawals.ts";

@@ -1,7 +1,6 @@
 /** Summarise one attestation in a sentence or two, in the same words as a report (specs/protocol/report.md). */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
-import { describeReplay } from "./answers.ts";
 import { type Claim, isRestated, subjectOf, TENSORS } from "./claim.ts";
 import { describeCoverage } from "./coverage.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
@@ -18,6 +17,7 @@ import {
 import { type GRADED, gradeLogged } from "./grading.ts";
 import { readRole } from "./lineage.ts";
 import type { Kind } from "./predicate-parser.ts";
+import { describeReplay } from "./result-sentences.ts";
 import { describeNoticeOfWithholding } from "./withheld-text.ts";
 
 /** The most list items inside a sentence. The entry's page shows all of them. */

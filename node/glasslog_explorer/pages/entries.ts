@@ -1,16 +1,18 @@
 /** Render paginated lists of entries. */
 
-import { describeEntry, describeStanding, describeStatusOf } from "../claims/index.ts";
+import { readClaim } from "../claims/claim.ts";
+import { findSubjects } from "../claims/entry-subjects.ts";
+import { describeEntry, describeStanding, describeState } from "../claims/index.ts";
 import type { CreditedEntry, Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
-import { noteClaims } from "./claims.ts";
+import { noteCompeting } from "./claims.ts";
 import { aside, button, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
-import { href, hrefOf } from "./routes.ts";
+import { href } from "./routes.ts";
 import type { Screen } from "./screen.ts";
-import { type Visit, visit } from "./session.ts";
-import { statusTags } from "./status.ts";
+import type { Visit } from "./session.ts";
+import { showWork, workLink } from "./status.ts";
 import { withheldRow } from "./withheld.ts";
 
 /** Each entry of a long log can cost one download, which matters on a phone. */
@@ -23,19 +25,36 @@ export function typeOf(predicate: "model" | "dataset" | "release" | "pin" | "aut
 const OPENS_THING = (["model", "dataset", "release", "pin"] as const).map(typeOf);
 
 export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Child> {
-  const { kind, title, sentence, things } = describeEntry(entry);
-  const artifact = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
-  const place = artifact && hrefOf({ ...artifact, author: entry.author.name });
-  const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
-  const { log } = await visit();
-  const status = artifact ? await describeStatusOf(finder, log, { ...artifact, author: entry.author.name }) : null;
-  const by = say("site.entry.by", { kind, author: entry.author.name });
+  const { kind, sentence, things } = describeEntry(entry);
+  const author = entry.author.name;
+  const [thing] = OPENS_THING.includes(entry.statement?.type ?? "") ? things : [];
+  const work = thing && (await describeState(finder, { ...thing, author }));
+  const by = say("site.entry.by", { kind, author });
   return [
-    paragraph(link, statusTags(status)),
+    paragraph(work ? workLink(work) : await nameEntry(entry, finder)),
     element("p", { class: "soft" }, joined([by, sentence, sources([entry.index])])),
     noteCredit(entry),
-    status && status.competing.claims.length > 1 && noteClaims(status.competing, entry.author.name),
+    work && work.competing.claims.length > 1 && (await noteCompeting({ finder }, work.competing, author)),
   ];
+}
+
+/** Link to an entry that is no model, pin or dataset, and name the first of those that it is about, with its state. */
+async function nameEntry(entry: CreditedEntry, finder: Finder): Promise<Child> {
+  const { kind, title } = describeEntry(entry);
+  const { works, cited } = await findSubjects(finder, entry);
+  const [first] = works;
+  const about = first ? await showWork({ finder }, first) : cited && linkEntry(cited);
+  const hasOwnName = !about || readClaim(entry)?.kind === "training-run:v1";
+  const link = element("a", { href: href("entry", entry.index) }, (hasOwnName && title) || kind);
+  return joined([link, about], " · ");
+}
+
+/** Link to an entry by its kind, and for a run by its name too. */
+export function linkEntry(entry: Entry): HTMLElement {
+  const { kind, title } = describeEntry(entry);
+  const name = readClaim(entry)?.kind === "training-run:v1" && title;
+  const label = say("site.entry.title", { index: String(entry.index) });
+  return element("a", { href: href("entry", entry.index) }, joined([kind, name, label], " · "));
 }
 
 /** Say that an entry is disowned or rejected. */

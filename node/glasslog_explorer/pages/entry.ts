@@ -1,24 +1,22 @@
 /** The entry page: a summary, the attestation as JSON, its proof, and the command that verifies it offline. */
 
-import {
-  type ArtifactRef,
-  describeCompeting,
-  describeEntry,
-  describeStatusOf,
-  listAbout,
-  type Status,
-} from "../claims/index.ts";
-import type { CreditedEntry } from "../search/types.ts";
+import { filterKinds, readClaim } from "../claims/claim.ts";
+import { Claims } from "../claims/claim-lookup.ts";
+import { findSubjects } from "../claims/entry-subjects.ts";
+import { examine } from "../claims/findings.ts";
+import { GRADED } from "../claims/grading.ts";
+import { describeCompeting, describeEntry, describeState } from "../claims/index.ts";
+import type { CreditedEntry, Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { EntryDate, Value } from "../verifier/types.ts";
-import { showClaims } from "./claims.ts";
+import { showCompeting } from "./claims.ts";
 import {
-  artifactLink,
   aside,
   code,
   digest,
   facts,
+  fold,
   labLink,
   limits,
   list,
@@ -27,11 +25,12 @@ import {
   preformatted,
 } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
+import { linkEntry } from "./entries.ts";
 import { offerProof } from "./proofs.ts";
 import { describeSeat, showPublisher, warnOfStanding } from "./publishers.ts";
 import type { Page } from "./screen.ts";
-import { type Visit, visit } from "./session.ts";
-import { statusNotices, statusTags, unreadNotice } from "./status.ts";
+import { visit } from "./session.ts";
+import { workLink } from "./status.ts";
 import { showWithheld } from "./withheld.ts";
 
 /** Return JSON as it was submitted (L4): digests as hexadecimal text, and every digit of large integers. */
@@ -63,11 +62,13 @@ export const showEntry: Page = async (screen, argument) => {
   const { author, statement, relayed } = entry;
   const [date, subjects, competing] = await Promise.all([
     log.date(index),
-    listSubjects(opened, entry),
+    findSubjects(finder, entry),
     describeCompeting(finder, entry),
   ]);
-  const own = subjects.find(({ artifact }) => artifact.index === index)?.status;
-  const rows = subjects.map(({ artifact, status }) => joined([artifactLink(artifact), statusTags(status)]));
+  const works = await Promise.all(subjects.works.map((work) => describeState(finder, work)));
+  const rows = [...works.map((work) => workLink(work)), subjects.cited && linkEntry(subjects.cited)].filter(Boolean);
+  // The subject of a withdrawal or a segment has no name that a reader would know.
+  const heading = subjects.cited ? kind : title || kind;
   const name = relayed?.credit.name;
   await screen.show(opened, {
     kicker: kind,
@@ -75,15 +76,12 @@ export const showEntry: Page = async (screen, argument) => {
       aside(joined([labLink(author.name), name !== author.name && name, describeSeat(entry)], " · ")),
       showDate(date),
     ],
-    lead: [
-      warnOfStanding(entry),
-      await showClaims(log, competing, author.name),
-      own && [statusNotices({ warnings: own.warnings, notes: own.notes }), own.isCut && unreadNotice()],
-    ],
+    lead: [warnOfStanding(entry), await showCompeting(opened, competing, author.name)],
     body: [
-      panel(title || kind, [
+      panel(heading, [
         sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
-        subjects.some(({ artifact }) => artifact.pinned) && aside(say("site.pin.meaning")),
+        subjects.works.some(({ pinned }) => pinned) && aside(say("site.pin.meaning")),
+        await showGrading(finder, entry),
         isUnreadable && paragraph(say("site.entry.unreadable")),
         rows.length > 0 && [element("h3", { class: "soft small" }, say("site.entry.about")), list(rows, "entries")],
       ]),
@@ -103,12 +101,13 @@ function showDate({ time, isBounded, isOperators }: EntryDate): HTMLElement {
   return aside(say(isBounded ? "site.entry.date" : unbounded, { time: { time, clock: true } }));
 }
 
-/** Return the models and datasets that an entry names. Only one that resolves to an author's claim has a status (Q5). */
-async function listSubjects({ log, finder }: Visit, entry: CreditedEntry) {
-  const withStatus = async (artifact: ArtifactRef): Promise<{ artifact: ArtifactRef; status: Status | null }[]> => {
-    return artifact.kind === "run" ? [] : [{ artifact, status: await describeStatusOf(finder, log, artifact) }];
-  };
-  return (await Promise.all((await listAbout(finder, entry)).map(withStatus))).flat();
+/** Say how a finding's grade follows from its own numbers; null for any other entry. */
+async function showGrading(finder: Finder, entry: CreditedEntry): Promise<Child> {
+  const claim = readClaim(entry);
+  const [finding] = filterKinds(claim ? [claim] : [], ...GRADED);
+  if (!finding) return null;
+  const examined = await examine(new Claims(finder), finding);
+  return fold(say("site.finding.basis"), paragraph(...examined.facts));
 }
 
 /** The box scrolls, so the keyboard has to reach it. */
