@@ -39,6 +39,7 @@ export interface Piece {
 
 /** The jurisdiction of a single operator that declares none (L17). */
 const UNDECLARED = "ZZ";
+const ARABIC_LETTER_AT_END = /[\u0621-\u064a]$/;
 const COMMAS: Readonly<Record<string, string>> = { ar: "، ", ja: "、" };
 
 /** Renders sentences in one language, falling back to English. */
@@ -48,7 +49,8 @@ export class Language {
   readonly #english: Catalogue;
 
   constructor(tag: string, catalogue: Catalogue, english: Catalogue = catalogue) {
-    this.tag = tag;
+    // Log indices, versions and digests have Latin digits, and one line should not mix two systems.
+    this.tag = new Intl.Locale(tag, { numberingSystem: "latn" }).toString();
     this.#catalogue = catalogue;
     this.#english = english;
   }
@@ -70,7 +72,8 @@ export class Language {
     }
     const pieces = this.#template(input)
       .split(/\{(\w+)\}/)
-      .flatMap((part, place) => (place % 2 ? this.pieces(input.values[part] ?? "") : trustedText(part)));
+      .flatMap((part, place) => (place % 2 ? this.pieces(input.values[part] ?? "") : trustedText(part)))
+      .map(detachPrefix);
     const { about } = input;
     return about ? pieces.map((piece) => ({ ...piece, about })) : pieces;
   }
@@ -104,6 +107,12 @@ export class Language {
     if (code === UNDECLARED) return this.text(say("site.place.undeclared"));
     return (/^[A-Z]{2}$/.test(code) && new Intl.DisplayNames(this.tag, { type: "region" }).of(code)) || code;
   }
+}
+
+/** Arabic attaches "and" and some prepositions to the next word. They cannot join a name that is isolated from them. */
+function detachPrefix(piece: Piece, place: number, pieces: readonly Piece[]): Piece {
+  const isAttached = !piece.isForeign && ARABIC_LETTER_AT_END.test(piece.text) && pieces[place + 1]?.isForeign;
+  return isAttached ? { ...piece, text: `${piece.text}\u00a0` } : piece;
 }
 
 function trustedText(text: string): Piece[] {

@@ -140,6 +140,17 @@ class Reader:
         yield
         self.settle()
 
+    def evaluate(self, expression: str) -> Any:
+        return self.page.evaluate(expression)
+
+    def press(self, *keys: str) -> None:
+        """Press keys, which are letters or names such as ``Tab``, wherever the focus is."""
+        for key in keys:
+            self.page.keyboard.press(key)
+
+    def take_screenshot(self, path: Path) -> None:
+        self.page.screenshot(path=path, full_page=True)
+
     def settle(self) -> str:
         self.page.wait_for_selector("main[data-state]:not([data-state=checking])")
         return self.state

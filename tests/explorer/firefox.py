@@ -10,6 +10,7 @@ import os
 import shutil
 import socket
 import subprocess
+from base64 import b64decode
 from collections.abc import Generator
 from contextlib import contextmanager
 from io import BufferedRWPair
@@ -22,7 +23,7 @@ from explorer.browser import write_clock_script
 from support.waiting import PATIENCE, wait_until
 from support.web_server import Reply, serve
 
-ENTER = "\ue007"  # WebDriver's code for the key
+KEYS = {"Enter": "\ue007", "Tab": "\ue004"}  # WebDriver's codes
 _FORGET_STATE = "delete document.querySelector('main').dataset.state"
 _READ_STATE = "return document.querySelector('main')?.dataset.state"
 
@@ -48,7 +49,7 @@ class Firefox:
         self._stream.flush()
         _, _, error, result = self._receive()
         assert error is None, error
-        return result.get("value")
+        return None if result is None else result.get("value")
 
     def _run(self, script: str, *arguments: object) -> Any:
         return self._call("ExecuteScript", script=script, args=arguments)
@@ -67,6 +68,28 @@ class Firefox:
         self._call("Navigate", url=f"{address}#/{place}")
         self._run(write_clock_script(address))
         return self._settle()
+
+    def resize(self, width: int, height: int) -> None:
+        self._call("SetWindowRect", width=width, height=height)
+
+    def evaluate(self, expression: str) -> Any:
+        return self._run(f"return {expression}")
+
+    def press(self, *keys: str) -> None:
+        """Press keys, which are letters or names in ``KEYS``, wherever the focus is."""
+        codes = [KEYS.get(key, key) for key in keys]
+        strokes = [{"type": kind, "value": code} for code in codes for kind in ("keyDown", "keyUp")]
+        self._call("PerformActions", actions=[{"type": "key", "id": "keyboard", "actions": strokes}])
+
+    @contextmanager
+    def turning(self) -> Generator[None]:
+        """Wait for the page to which what is done inside leads."""
+        self._run(_FORGET_STATE)
+        yield
+        self._settle()
+
+    def take_screenshot(self, path: Path) -> None:
+        path.write_bytes(b64decode(self._call("TakeScreenshot", full=True)))
 
     def enter(self, selector: str, text: str) -> str:
         """Type into a field, and return the state of the next page. A file field takes one path on each line."""
@@ -88,6 +111,11 @@ def _write_preferences(profile: Path, proxy: str) -> None:
     """Firefox contacts its vendor at start-up, so everything but loopback goes to a proxy that refuses it."""
     preferences: dict[str, object] = {
         "marionette.port": 0,
+        "toolkit.legacyUserProfileCustomizations.stylesheets": True,
+        "intl.accept_languages": "en-GB, ar-EG",
+        "browser.download.folderList": 2,
+        "browser.download.dir": str(profile / "downloads"),
+        "browser.download.alwaysOpenPanel": False,
         "network.proxy.type": 1,
         "network.proxy.failover_direct": False,
         "network.proxy.allow_bypass": False,
@@ -101,6 +129,11 @@ def _write_preferences(profile: Path, proxy: str) -> None:
         preferences[f"network.proxy.{scheme}_port"] = int(proxy.rpartition(":")[2])
     lines = [f"user_pref({json.dumps(name)}, {json.dumps(value)});\n" for name, value in preferences.items()]
     (profile / "user.js").write_text("".join(lines))
+    # Firefox's own toolbar would keep the window wider than a phone.
+    (profile / "chrome").mkdir()
+    (profile / "chrome/userChrome.css").write_text(
+        ":root { min-width: 0 !important } #navigator-toolbox { display: none }"
+    )
 
 
 @contextmanager
