@@ -59,6 +59,7 @@ _KINDS: Sequence[tuple[object, str]] = (
     (config.Bind, "`host:port` or `unix:PATH`"),
     (config.SocketBind, "`unix:PATH`"),
     (config.Pkcs11Uri, "`pkcs11:` URI"),
+    (config.IpNetwork, "address range"),
     (config.TokenName, "name"),
     (config.TokenHash, "`sha256:HEX`"),
     (config.TokenScope, "scope"),

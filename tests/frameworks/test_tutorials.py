@@ -12,7 +12,7 @@ pytest.importorskip("torch")
 pytest.importorskip("transformers")
 
 
-@pytest.mark.journey(cases=["README", "start/quick-start"])
+@pytest.mark.journey(cases=["README"])
 @pytest.mark.parametrize("page", [page for page in list_pages() if "frameworks" in page.needs], ids=lambda p: p.name)
 def test_page_works_as_typed(page, tmp_path):
     run_page(page, tmp_path)

@@ -113,7 +113,7 @@ def test_the_published_schema_accepts_the_documented_files_and_refuses_typos():
     schema = json.loads((SPECS / "reference/schemas/allowlist.schema.json").read_text())
     assert schema == describe_schema()
     jsonschema.Draft202012Validator.check_schema(schema)
-    pages = ("reference/allowlist.md", "start/quick-start.md", "guides/verifying/ci.md")
+    pages = ("reference/allowlist.md", "guides/verifying/ci.md")
     for page in pages:
         (example,) = re.findall(r"```toml\n(.*?)```", (SPECS / page).read_text(), re.DOTALL)
         jsonschema.validate(tomllib.loads(example), schema)

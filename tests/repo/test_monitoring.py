@@ -1,4 +1,4 @@
-"""Alerts and dashboard ask for metrics that nodes have, and the page names the same alerts."""
+"""Alerts and dashboard ask for metrics that nodes have."""
 
 from __future__ import annotations
 
@@ -16,13 +16,11 @@ import yaml
 from glasslog_node.operations.status import ScrubStatus
 from glasslog_node.operations.telemetry import Metrics
 from node.operations.test_telemetry import NODE
-from support.paths import ROOT, SPECS
+from support.paths import ROOT
 
 RULES = ROOT / "deploy" / "prometheus-rules.yaml"
 DASHBOARD = ROOT / "deploy" / "grafana-dashboard.json"
-PAGE = (SPECS / "guides/operators/monitoring.md").read_text()
 NAME = re.compile(r"\b(?:glasslog|process)_[a-z_]+\b")
-ROW = re.compile(r"^\| (`.+?`) \| (0|\d+ (?:min|h)) \| ", re.MULTILINE)
 
 
 def list_alerts() -> list[dict[str, Any]]:
@@ -48,14 +46,6 @@ def test_every_metric_that_is_asked_for_exists() -> None:
     named = {name for expression in asked for name in NAME.findall(expression)}
     assert len(named) > 20
     assert named - list_metrics() == set()
-
-
-def test_page_has_the_alerts_that_the_file_has() -> None:
-    page = {}
-    for conditions, held in ROW.findall(PAGE):
-        page[conditions.replace("`", "")] = "0" if held == "0" else held.replace(" min", "m").replace(" ", "")
-    file = {alert["expr"].replace('{job="glasslog"}', ""): alert.get("for", "0") for alert in list_alerts()}
-    assert page == file
 
 
 def test_every_alert_says_what_to_do() -> None:

@@ -23,7 +23,13 @@ def network(tmp_path_factory):
 @pytest.mark.journey(
     cases=[
         "guides/auditors/audit-a-replica",
+        "guides/auditors/dataset-overlap",
+        "guides/auditors/eu-ai-act",
         "guides/auditors/examine-a-model",
+        "guides/auditors/follow-a-log",
+        "guides/auditors/write-a-report",
+        "guides/labs/attest-a-dataset",
+        "guides/labs/sbom-and-other-formats",
         "guides/labs/keep-content-private",
         "guides/labs/publish-without-a-node",
         "guides/labs/serve-a-watermark",
@@ -33,6 +39,7 @@ def network(tmp_path_factory):
         "guides/auditors/replay-a-training-run",
         "guides/labs/submit-from-a-pipeline",
         "guides/labs/trace-leaked-weights",
+        "start/quick-start",
     ]
 )
 @pytest.mark.parametrize(

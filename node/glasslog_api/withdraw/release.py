@@ -1,4 +1,4 @@
-"""``glasslog.withdraw``: withdraw a release, a dataset or pins (specs/guides/labs/upload-a-release.md)."""
+"""``glasslog.withdraw``: withdraw a release, a dataset or pins (specs/guides/labs/withdraw-a-model.md)."""
 
 from __future__ import annotations
 

@@ -36,9 +36,7 @@ from glasslog_host.errors import OperatingError, refuse
 
 _WITH_TYPES = ("parquet:", "arrow:")
 _AS_STORED = ", with its numbers rounded to the 32- or 16-bit floats that the dataset stores"
-_NEWER = (
-    "The record has characters newer than Unicode 14, which earlier releases may have composed. Leave --normal out."
-)
+_NEWER = "The record has characters newer than Unicode 14, which this index may have composed. Leave --normal out."
 _ROUNDED = (
     "The dataset may store numbers as float32 or float16, which would round a number in this record. Give the number "
     "as it is stored, such as 0.10000000149011612 for 0.1."

@@ -336,7 +336,7 @@ class _Listing:
         return f"{' or '.join(sorted(counts.bases))}{'; --csv and --json say which' if len(counts.bases) > 1 else ''}"
 
 
-# --- rows, with the same fields in text, CSV and JSON (specs/guides/auditors/examine-a-model.md) ---
+# --- rows, with the same fields in text, CSV and JSON (specs/protocol/auditing.md) ---
 
 
 def describe_kind(kind: str) -> str:

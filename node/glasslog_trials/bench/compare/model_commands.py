@@ -60,7 +60,7 @@ verifying.Config().use_elliptic_key_verifier(public_key=key).set_hashing_config(
 
 
 class _Company:
-    """A single-operator log with an allowlist, as the quick start makes them. Commands return their wall seconds."""
+    """A single-operator log with an allowlist, as the README makes them. Commands return their wall seconds."""
 
     def __init__(self, installation: Installation, home: Path) -> None:
         home.mkdir()
