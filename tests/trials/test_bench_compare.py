@@ -17,11 +17,8 @@ from glasslog_cli.bench.compare import format_result, summarise
 from glasslog_trials.bench.compare.result_types import BenchSettings, Pairs, Result, Row, Verdict
 from glasslog_trials.bench.compare.runner import choose
 from glasslog_trials.testnet_runner import THIS
-from lab.formats.test_oms_interop import oracle
 from support.paths import SPECS
 from support.waiting import PATIENCE
-
-__all__ = ["oracle"]
 
 TINY = ("--scale", "0.0001", "--pairs", "1", "--seconds", "3", "--json")
 
@@ -102,8 +99,9 @@ def test_slow_rows_run_when_they_are_named(capsys: pytest.CaptureFixture[str]) -
 
 @pytest.mark.extended
 @pytest.mark.processes
-def test_model_signing_verifies_its_own_blake3_signature(oracle):
-    rows, done = compare("--only=verify-model", PATH=f"{oracle.parent}{os.pathsep}{os.environ['PATH']}")
+def test_model_signing_verifies_its_own_blake3_signature():
+    pytest.importorskip("model_signing")
+    rows, done = compare("--only=verify-model", PATH=f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}")
     assert done.returncode == 0, done.stderr
     assert rows["verify-model"]["ratio"] > 0
 
