@@ -24,42 +24,25 @@ def flatten_answer(answer: Any) -> list[tuple[Any, ...]]:
     return lines
 
 
-def compare_model_answer(page: Any, assessment: Assessment) -> None:
+def list_texts(answer: Any, key: str) -> list[str]:
+    return [item["text"] for row in answer["rows"] if row["key"] == key for item in row["items"]]
+
+
+def compare_answer(page: Any, assessment: Assessment) -> None:
     assert assessment.answer is not None
     assert flatten_answer(page["answer"]) == flatten_answer(assessment.answer.to_value())
     cited = {index for row in page["answer"]["rows"] for item in row["items"] for index in item["indices"]}
     assert cited <= {*page["indices"]}
+    assert not page["isCut"]
 
 
-def compare_answers(page: Any, assessment: Assessment) -> None:
-    compare_model_answer(page, assessment)
-    for ours, theirs in zip(assessment.answers, [page["same"], *page["answers"]], strict=True):
-        said = [ungroup(text) for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]
-        assert [ungroup(text) for text in (theirs["says"], *theirs["more"])] == said
-        assert (theirs["question"], theirs["isAnswered"]) == (ours.question, ours.is_answered)
-        assert theirs["indices"] == list(ours.indices)
-        assert {*ours.indices} <= {*page["indices"]}
-        assert not page["isCut"]
-
-
-def compare_cards_and_notices(page: Any, assessment: Assessment) -> None:
-    assert [
-        (card["key"], card["value"], tuple(card["detail"]), card["tag"] or "", card["tone"], tuple(card["indices"]))
-        for card in page["cards"]
-    ] == [(card.key, card.value, card.detail, card.tag, card.tone, card.indices) for card in assessment.cards]
+def compare_flags(page: Any, assessment: Assessment) -> None:
     kinds = {warning["kind"] for warning in page["warnings"]}
     kinds |= {"contested"} if page["competing"]["isContested"] else set()
     assert kinds == {notice.kind for notice in assessment.notices}
     assert [(each["kind"], ungroup(each["sentence"]), tuple(each["indices"])) for each in page["warnings"]] == [
         (each.kind, ungroup(each.sentence), each.indices) for each in assessment.notices if each.kind != "contested"
     ]
-
-
-def compare_headline(page: Any, assessment: Assessment) -> None:
-    if (headline := assessment.headline) is not None:
-        expected = headline.to_value() | {"sentence": headline.sentence or None}
-        expected["isDisputed"] = expected.pop("is_disputed")
-        assert page["headline"] == expected
 
 
 def compare_lineage(page: Any, lineage: Lineage) -> None:

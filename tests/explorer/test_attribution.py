@@ -13,12 +13,13 @@ from typing import Any
 
 import pytest
 
+from explorer.assessed_pages import compare_answer
 from explorer.competing_logs import AUTHORS, VECTORS, WEIGHTS, Json, generate, make_story
 from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
+from glasslog.claims.assessment.model_assessment import assess
 from glasslog.claims.assessment.model_cards import list_notices
-from glasslog.claims.assessment.model_summary import answer_about
-from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
+from glasslog.claims.disputes.result_weighing import find_model, weigh_for_answer
 from glasslog.claims.lineage.lineage import Lineage, trace
 from glasslog.claims.verdict.release_status import list_statuses
 from glasslog.errors import ProtocolError
@@ -122,18 +123,13 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
         python, explorer = log.in_python(weights, publisher), log.in_explorer(weights, publisher)
         del python["withdrawals"], explorer["withdrawals"]  # the verdict decides which of them are flags
         claims = log.judgement.claims
-        results = weigh_for_headline(claims, find_model(claims, lineage.publisher, lineage.root))
+        results = weigh_for_answer(claims, find_model(claims, lineage.publisher, lineage.root))
         notices = list_notices(claims, lineage, list_statuses(claims, lineage.publisher, lineage.root), results)
         assert page["competing"]["isContested"] == lineage.is_contested, (weights, publisher)
         flags = [(notice.kind, [*notice.indices]) for notice in notices if notice.kind != "contested"]
         assert [(flag["kind"], flag["indices"]) for flag in page["warnings"]] == flags, (weights, publisher)
         assert explorer == python, (weights, publisher)
-        answers = answer_about(log.judgement.claims, log.judgement.report, lineage)
-        for ours, theirs in zip(answers, [page["same"], *page["answers"]], strict=True):
-            said = [text for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]
-            assert ([theirs["says"], *theirs["more"]], theirs["indices"]) == (said, [*ours.indices]), (
-                weights,
-                publisher,
-            )
+        assessment = assess(claims, log.judgement.report, lineage.root, publisher=publisher and AUTHORS[publisher])
+        compare_answer(page, assessment)
         unquoted = (fact.replace("'", "") for fact, _ in lineage.missing)  # only a terminal needs quoted names
         assert sorted(gap["sentence"].replace("'", "") for gap in page["missing"]) == sorted(unquoted)

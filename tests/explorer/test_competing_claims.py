@@ -9,6 +9,7 @@ from playwright.sync_api import Browser
 
 from explorer.browser import Host, Reader, host, read
 from explorer.competing_logs import AUTHORS, VECTORS, make_story
+from explorer.shown_works import read_row, read_state
 from explorer.sites import write_site
 from explorer.test_pages import HOSTILE, OURS, SHOWN, SIDEWAYS, find_barriers
 from support.claims_ledger import Story, root
@@ -37,7 +38,8 @@ def contested(story: Story, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 def test_a_reader_selects_a_claim_and_can_link_to_it(reader: Reader, contested: Host) -> None:
     reader.open(contested.address, SHARED)
     assert reader.page.locator("h1").inner_text().startswith("Aurora, gpt2")
-    assert reader.told.index(ORDER) < reader.told.index(f"claim of {FIRST}") < reader.told.index("Withdrawn")
+    assert reader.page.locator(".model-answer h2").inner_text() == f"WITHDRAWN: Aurora by {FIRST}"
+    assert reader.told.index(ORDER) < reader.told.index(f"claim of {FIRST}")
     reader.follow("gpt2")
     assert reader.page.url.endswith(f"{SHARED}/{SECOND}")
     reader.open(contested.address, f"{SHARED}/{SECOND}")
@@ -45,21 +47,22 @@ def test_a_reader_selects_a_claim_and_can_link_to_it(reader: Reader, contested: 
         reader.page.locator("h1").inner_text() == reader.page.locator(".claims [aria-current]").inner_text() == "gpt2"
     )
     below = reader.told.partition(f"claim of {SECOND}")[2]
-    assert ("Model licence: MIT" in reader.told, "Aurora" in below, "Withdrawn" in below) == (True, False, False)
+    assert ("Model licence: MIT" in reader.told, "Aurora" in below, "WITHDRAWN" in below) == (True, False, False)
     assert f"--publisher {SECOND}" in (reader.page.locator("main").text_content() or "")
     reader.go(f"{SHARED}/nobody.example")
-    assert ("nobody.example has not attested this" in reader.told, "Trained on" in reader.told) == (True, False)
+    assert ("nobody.example has not attested this" in reader.told, "Family" in reader.told) == (True, False)
     assert reader.page.locator(".claims h3").count() == 3
 
 
 def test_a_descendant_has_neither_the_name_nor_the_withdrawal_of_another_claim(reader: Reader, contested: Host) -> None:
     reader.open(contested.address, DESCENDANT)
-    assert "The model was made from “GPT-2”." in reader.told
-    assert not any(word in reader.told for word in ("Aurora", "Withdrawn"))
+    assert f"{SECOND}'s gpt2" in read_row(reader, "made-from")
+    assert "Cited as “GPT-2”." in reader.page.locator(".family .up").inner_text()
+    assert not any(word in reader.told for word in ("Aurora", "WITHDRAWN"))
     notes = reader.page.locator(".status-notes").inner_text()  # an uncited withdrawal is only a note (VD5)
     assert (FIRST in notes, reader.told.count(FIRST)) == (True, 1)
-    assert reader.page.locator(".notice.flagged").count() == 0
-    reader.follow("GPT-2")
+    assert read_state(reader) == "NOT FLAGGED"
+    reader.follow("gpt2")
     assert reader.page.url.endswith(f"{SHARED}/{SECOND}")
     reader.go(f"{SHARED}/{FIRST}")
     assert f"Calls its source “GPT-2”, and cites no attestation by {FIRST}" in reader.told
@@ -74,7 +77,7 @@ def test_every_page_that_names_the_weights_shows_all_claims(reader: Reader, cont
             assert said in reader.told, place
         assert ", by lab" not in reader.told, place
     reader.go(f"entry/{story.indices['b2']}")
-    reader.follow("GPT-2")
+    reader.follow("gpt2")
     assert reader.page.url.endswith(f"{SHARED}/{SECOND}")
 
 

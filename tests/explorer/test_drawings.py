@@ -9,6 +9,7 @@ from playwright.sync_api import Browser, Locator, expect
 
 from explorer.browser import Host, Reader, host, read
 from explorer.drawn_logs import COMMIT, make_story
+from explorer.shown_works import list_names
 from explorer.sites import lengthen, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from support.audit_ledger import LAB, OTHER_LAB
@@ -19,7 +20,7 @@ pytestmark = pytest.mark.xdist_group("browser")
 # Each edge as the name of its outer box, its first label, and the style of its line.
 EDGES = """(all) => all.map((row) => {
   const line = row.querySelector(':scope > .edge .line');
-  const name = row.querySelector(':scope > .relative .name').textContent;
+  const name = row.querySelector(':scope > .relative .name bdi').textContent;
   return [name, line.firstChild.firstChild.textContent, getComputedStyle(line).borderInlineStartStyle];
 })"""
 
@@ -61,13 +62,13 @@ def test_declared_edges_are_solid_and_a_standing_finding_is_dashed(reader: Reade
     ]
     assert f"Evidence by text watermark, says {EXAMINER}." in find_box(reader, "copy").inner_text()
     assert find_box(reader, "copy").locator(".tag.flagged").count() == 1
-    assert find_box(reader, "base").locator(".tag").count() == 0
+    assert find_box(reader, "base").locator(".tag").all_inner_texts() == ["NOT FLAGGED"]
     found = reader.page.get_by_role("link", name="resembles Found by a test")
     assert found.get_attribute("href") == f"#/entry/{story.indices['copy-found']}"
     with reader.turning():
         find_box(reader, "copy").get_by_role("link").click()
     assert reader.page.url.endswith(f"{root('copy').hex()}/{OTHER_LAB}")
-    assert reader.page.locator(".family .up > .found .name").all_inner_texts() == ["tuned"]
+    assert list_names(reader.page.locator(".family .up > .found .name")) == ["tuned@1"]
     assert "Origin not stated" in reader.page.locator(".relative.own").inner_text()
     assert reader.page.locator(".training").count() == 0
 
@@ -103,15 +104,16 @@ def test_a_family_of_500_is_counted_and_read_on_request(reader: Reader, drawn: H
     assert (page.locator(".family").bounding_box() or {})["height"] < 720
 
     adapters, listed = page.get_by_role("button", name="Models 119 more"), page.locator(".relatives .name")
+    expect(adapters.locator(".tally")).to_have_text(["WITHDRAWN at least 1"])
     adapters.press("Enter")
     expect(page.locator("#relatives")).to_be_focused()
     expect(adapters).to_have_attribute("aria-expanded", "true")
     expect(listed).to_have_count(24)
-    assert page.locator(".relatives .relative:has(.flagged) .name").all_inner_texts() == ["hub-adapter-3"]
+    assert list_names(page.locator(".relatives .relative:has(.flagged, .contradicts) .name")) == ["hub-adapter-3"]
     for count in (48, 72, 96, 119):
         page.locator("#relatives").get_by_role("button", name="Show more").press("Enter")
         expect(listed).to_have_count(count)
-    assert listed.all_inner_texts() == [f"hub-adapter-{number}" for number in range(1, 120)]
+    assert list_names(listed) == [f"hub-adapter-{number}" for number in range(1, 120)]
     assert find_barriers(reader) == []
     adapters.press("Enter")
     expect(listed).to_have_count(0)

@@ -8,17 +8,10 @@ from typing import Any
 
 import pytest
 
-from explorer.assessed_pages import (
-    compare_answers,
-    compare_cards_and_notices,
-    compare_headline,
-    compare_lineage,
-    ungroup,
-)
+from explorer.assessed_pages import compare_answer, compare_flags, compare_lineage, list_texts
 from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.assessment.model_assessment import assess
-from glasslog.claims.disputes.finding_descriptions import list_examinations
 from glasslog.claims.lineage.lineage import trace
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
@@ -182,77 +175,45 @@ def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
     claims, report = told[name].judgement.claims, told[name].judgement.report
     for one, page in told[name].pages.items():
         assessment = assess(claims, report, root(one))
-        assert (page is None) == (len(assessment.answers) == 1)
+        assert (page is not None) == assessment.known
         if page is not None:
-            compare_answers(page, assessment)
+            compare_answer(page, assessment)
+            compare_flags(page, assessment)
 
 
 @pytest.mark.parametrize("name", STORIES)
-def test_cards_and_notices_are_those_of_assess(told: dict[str, Both], name: str) -> None:
-    judgement = told[name].judgement
-    for one, page in told[name].pages.items():
-        assessment = assess(judgement.claims, judgement.report, root(one))
-        assert len(assessment.cards) == (0 if page is None else 4)
-        if page is not None:
-            compare_cards_and_notices(page, assessment)
-
-
-@pytest.mark.parametrize("name", STORIES)
-def test_headline_is_that_of_assess(told: dict[str, Both], name: str) -> None:
-    judgement = told[name].judgement
-    for one, page in told[name].pages.items():
-        compare_headline(page, assess(judgement.claims, judgement.report, root(one)))
-
-
-@pytest.mark.parametrize("name", STORIES)
-def test_a_list_row_has_the_flags_and_notes_of_the_page(told: dict[str, Both], name: str) -> None:
+def test_a_list_row_has_the_state_name_flags_and_notes_of_the_page(told: dict[str, Both], name: str) -> None:
     for one, page in told[name].pages.items():
         status = told[name].statuses[one]
-        assert (status is None) == (page is None)
-        if page is not None:
-            assert (status["warnings"], status["notes"]) == (page["warnings"], page["notes"])
-            assert status["competing"] == page["competing"]
+        if page is None:
+            assert status["state"] == "unknown"
+            continue
+        for key in ("state", "name", "warnings", "notes", "competing"):
+            assert status[key] == page[key]
+        assert status["state"] == page["answer"]["state"]
+        assert status["name"] in page["answer"]["heading"]
 
 
-def list_cards(page: Any) -> dict[str, tuple[str, str | None, str]]:
-    return {card["key"]: (card["value"], card["tag"], " ".join(card["detail"])) for card in page["cards"]}
-
-
-def test_cards_have_one_value_and_one_tag_and_the_rights_are_to_the_data(told: dict[str, Both]) -> None:
-    assert list_cards(told["honest"].pages["tuned"]) == {
-        "data": ("corpus", "Self-reported", "Records: 1,000. The model was fine-tuned from “base”."),
-        "rights": ("CC-BY-4.0", "Self-reported", f"“corpus” is crawled, says {LAB}."),
-        "result": (
-            "accuracy 0.95",
-            "Self-reported",
-            (
-                f"On “holdout”, says {LAB}. It met the threshold of 0.90. The threshold was logged in advance."
-                " Other results: 1."
-            ),
-        ),
-        "checked": (
-            "1 of 2 segments replayed",
-            "Second party",
-            f"{EXAMINER} says that it got the same result. Other checks: 1.",
-        ),
-    }
-    assert told["honest"].pages["tuned"]["about"]["licences"] == ["Apache-2.0"]
-
-
-def test_cards_do_not_pass_off_a_part_or_an_ancestor_as_the_whole(told: dict[str, Both]) -> None:
-    tuned, cast, wild = (list_cards(told["mixed"].pages[name]) for name in ("tuned", "cast", "wild"))
-    assert (tuned["data"][0], tuned["rights"][0]) == (
-        "corpus, bought and 3 more",
-        "CC-BY-NC-4.0, licensed from rightsholders and 1 more",
+def test_the_answer_has_the_data_the_result_and_the_replay(told: dict[str, Both]) -> None:
+    page = told["honest"].pages["tuned"]
+    assert f"Declared data: {LAB}'s corpus (1,000 records, crawled)." in list_texts(page["answer"], "made-from")
+    [evaluated] = list_texts(page["answer"], "evaluation")
+    assert evaluated == (
+        f"Result: accuracy 0.95. On “holdout”, says {LAB}. It met the threshold of 0.90."
+        " The threshold was logged in advance. Other results: 1."
     )
-    assert tuned["rights"][2].endswith(
-        "CC-BY-NC-4.0 allows only non-commercial use of the data, whatever the model's own licence says."
-    )
-    assert [value for value, _, _ in cast.values()] == ["Not stated", "Not stated", "Not stated", "Nobody"]
-    assert cast["data"][2].startswith("The model was quantized from “tuned@1”. Data of earlier models: ")
-    assert cast["checked"] == ("Nobody", None, "Others checked one of its sources, but not this model itself.")
-    assert wild["data"] == ("corpus", "Self-reported", "According to its summary of training data.")
-    assert list_cards(told["thin"].pages["tuned"])["checked"][:2] == ("Nobody", None), "its own replay"
+    assert list_texts(page["answer"], "training")[1].startswith(f"{EXAMINER} replayed 1 of 2 segments exactly.")
+    assert page["about"]["licences"] == ["Apache-2.0"]
+
+
+def test_the_answer_does_not_pass_off_a_part_or_an_ancestor_as_the_whole(told: dict[str, Both]) -> None:
+    tuned, cast, wild = (told["mixed"].pages[name]["answer"] for name in ("tuned", "cast", "wild"))
+    assert list_texts(tuned, "made-from")[1].endswith("and 2 more.")
+    assert "the licence of some of its data" in list_texts(tuned, "not-stated")[0]
+    assert list_texts(cast, "made-from") == [f"Declared as quantized from {LAB}'s tuned@1."]
+    assert (list_texts(cast, "training"), list_texts(cast, "evaluation")) == ([], [])
+    assert list_texts(wild, "made-from") == ["Data, according to its author's summary: corpus."]
+    assert "No examiner replayed it." in list_texts(told["thin"].pages["tuned"]["answer"], "training"), "its own replay"
 
 
 @pytest.mark.parametrize(
@@ -272,7 +233,7 @@ def test_a_result_on_training_data_is_flagged_where_the_rule_fails(
     (result,) = (result for result in results if result.rule.name == "contamination")
     assert (result.outcome.value == "fail") == is_flagged
     assert any(warning["kind"] == "contaminated" for warning in page["warnings"]) == is_flagged
-    assert (page["cards"][2]["tone"] == "flagged") == is_flagged
+    assert any("own training data" in reason for reason in list_texts(page["answer"], "why")) == is_flagged
 
 
 def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(told: dict[str, Both]) -> None:
@@ -290,19 +251,17 @@ def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(tol
     assert (doubted["kind"], doubted["link"]["headline"][:7]) == ("lead", "A lead,")
     assert doubted["link"]["figure"].endswith("if every check had passed")
     declared = told["doubted"].pages["cast"]
-    assert (declared["headline"]["kind"], "lead" in [each["kind"] for each in declared["warnings"]]) == (
-        "declared",
-        False,
-    )
-    (found,) = told["doubted"].pages["base"]["found"]
-    assert found["link"]["figure"] == "Similarity score 24, where unrelated models score about 0 and a match needs 3"
+    assert "lead" not in [each["kind"] for each in declared["warnings"]]
+    assert "reports a lead" in list_texts(declared["answer"], "tests")[0]
+    tests = " ".join(list_texts(told["doubted"].pages["base"]["answer"], "tests"))
+    assert "Similarity score 24, where unrelated models score about 0 and a match needs 3" in tests
 
 
 def test_a_weight_watermark_keeps_its_caveats_on_both_pages(told: dict[str, Both]) -> None:
     pages = told["leak"].pages
-    for warning in (*pages["student"]["warnings"], *pages["tuned"]["found"]):
-        assert all(text in warning["sentence"] and text in warning["link"]["caveats"][0] for text in CAVEATS)
-    assert (len(pages["student"]["warnings"]), len(pages["tuned"]["found"])) == (1, 1)
+    [reason] = list_texts(pages["student"]["answer"], "why")
+    [test] = list_texts(pages["tuned"]["answer"], "tests")
+    assert all(text in reason and text in test for text in CAVEATS)
 
 
 @pytest.mark.parametrize("name", STORIES)
@@ -325,7 +284,7 @@ def test_pinned_base_is_shown_as_cited_and_without_an_author(told: dict[str, Bot
 
 def test_only_uncorrected_errors_are_shown(told: dict[str, Both]) -> None:
     corrected = told["corrected"].pages["tuned"]
-    assert (corrected["thing"]["name"], corrected["warnings"], len(corrected["releases"])) == ("tuned", [], 1)
+    assert (corrected["thing"]["name"], corrected["warnings"], len(corrected["about"]["releases"])) == ("tuned", [], 1)
     assert corrected["notes"] == []
     pages, at = told["withdrawn"].pages, told["withdrawn"].story.indices
     assert [(each["kind"], each["indices"]) for each in pages["wild"]["warnings"]] == [("withdrawn", [at["wrong"]])]
@@ -333,14 +292,9 @@ def test_only_uncorrected_errors_are_shown(told: dict[str, Both]) -> None:
     assert [each["indices"] for each in pages["tuned"]["notes"]] == [[at["gone"]]]
 
 
-def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> None:
+def test_only_standing_findings_against_a_model_flag_it(told: dict[str, Both]) -> None:
     both = told["findings"]
-    claims, page = both.judgement.claims, both.pages["student"]
-    moments = {one["index"]: one["sentence"] for one in page["timeline"]}
-    examinations = list_examinations(claims, trace(claims, root("student")))
-    assert len(examinations) == 6
-    for one in examinations:
-        assert ungroup(moments[one.index]) == ungroup(" ".join([one.brief, *one.facts]))
+    page = both.pages["student"]
     on_top = [both.story.indices["by-coins"], both.story.indices["by-overlap"]]
     assert [one["indices"][0] for one in page["warnings"]] == on_top, "the lead is withdrawn"
     assert both.pages["tuned"]["warnings"] == [], "that others learned from it is nothing against it"
@@ -350,37 +304,13 @@ def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> 
     both = told["spoilt"]
     page, at = both.pages["tuned"], both.story.indices
     assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned@1” as of 2027-03-01. Reason: superseded."]
-    assert (page["thing"]["author"], page["releases"][0]["indices"]) == (LAB, [at["release"]])
+    assert (page["thing"]["author"], page["about"]["releases"][0]["index"]) == (LAB, at["release"])
     theirs = {index for name, index in at.items() if both.story.steps[name].author == STRANGER}
     assert theirs.isdisjoint(index for *_, index in list_edges(page["up"]))
     own, strangers = page["competing"]["claims"]
     assert list_said(own["origins"]) == ["produced by its own run “tune-run”", "fine-tuned from “base”"]
     assert list_said(strangers["origins"]) == ["produced by its own run “false-run”", "made from “aside”"]
     assert len(page["competing"]["contested"]) == 2
-
-
-def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str, Both]) -> None:
-    timeline = told["honest"].pages["tuned"]["timeline"]
-    assert [one["kind"] for one in timeline] == [
-        "Dataset",
-        "Training run",
-        "Training steps",
-        "Model",
-        "Evaluation threshold",
-        "Evaluation threshold",
-        "Training run",
-        "Training steps",
-        "Model",
-        "Evaluation result",
-        "Evaluation result",
-        "Release",
-        "Training replay",
-        "Finding",
-    ]
-    assert timeline[7]["sentence"] == (
-        f"{LAB} recorded the training run “tune-run” up to step 10, in 2 segments."
-        " The log has every segment up to that step. It says that the run is finished."
-    )
 
 
 def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both]) -> None:

@@ -1,7 +1,8 @@
-"""The model page in a browser: its answer, cards, findings and actions (claims.md Q16 and Q17; findings.md Z10)."""
+"""The model page in a browser: its answer, its lineage and its actions (answer.md; findings.md Z7)."""
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +13,7 @@ from playwright.sync_api import Browser
 
 from explorer.browser import Host, Reader, host, read
 from explorer.model_pages import CASES, add_run, make_story, place_of
+from explorer.shown_works import list_works, read_row, read_state
 from explorer.sites import write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.predicates.field_types import RECORDS, TENSORS
@@ -44,10 +46,6 @@ def models(story: Story, tmp_path_factory: pytest.TempPathFactory) -> Iterator[H
         yield site
 
 
-def list_notices(reader: Reader) -> list[str]:
-    return reader.page.locator(".notice:is(.flagged, .warnings) > h2").all_inner_texts()
-
-
 def list_ambiguous_links(reader: Reader) -> list[str]:
     """Return the texts of the links that lead to more than one place."""
     links = reader.page.locator("a[href]").evaluate_all("all => all.map((link) => [link.textContent, link.href])")
@@ -61,27 +59,23 @@ def list_repeated_links(reader: Reader) -> list[str]:
     return [text for text, count in texts.items() if count > 1]
 
 
-def list_values(reader: Reader) -> list[str]:
-    return reader.page.locator(".summary .value").all_inner_texts()
-
-
 def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_is_wrong(
     reader: Reader, models: Host
 ) -> None:
     expected = {
-        "plain": ([LAB], "Open Web Text 2026", []),
-        "fine-tuned": ([OTHER_LAB], "The model was fine-tuned from “Atlas-1B@1.0”.", []),
-        "contested": ([LAB, OTHER_LAB], "Not stated", []),
-        "withdrawn": ([LAB], "The model was distilled from “Atlas-1B@1.0”.", ["Withdrawn"]),
-        "finding": ([OTHER_LAB], "Not stated", ["Possible copy or reuse"]),
+        "plain": ([LAB], "Open Web Text 2026", UNFLAGGED),
+        "fine-tuned": ([OTHER_LAB], f"Declared as fine-tuned from {LAB}'s Atlas-1B@1.0.", UNFLAGGED),
+        "contested": ([LAB, OTHER_LAB], "what it was made from", UNFLAGGED),
+        "withdrawn": ([LAB], f"Declared as distilled from {LAB}'s Atlas-1B@1.0.", "WITHDRAWN"),
+        "finding": ([OTHER_LAB], "what it was made from", "FLAGGED"),
     }
     reader.open(models.address)
-    for case, (authors, origin, notices) in expected.items():
+    for case, (authors, origin, state) in expected.items():
         reader.go(place_of(case))
         assert reader.page.locator("h1").inner_text().startswith(CASES[case].name)
         assert reader.page.locator(".byline a[href^='#/lab/']").all_inner_texts() == authors
-        assert origin in reader.page.locator(".summary").first.inner_text()
-        assert (list_notices(reader), UNFLAGGED in reader.told) == (notices, not notices)
+        assert origin in (read_row(reader, "made-from") or read_row(reader, "not-stated"))
+        assert read_state(reader) == state
         assert reader.page.locator("main .notice.checked").count() == 0, "green is for a second party's word"
 
 
@@ -115,66 +109,63 @@ def test_the_answer_leads_to_its_entries_the_other_model_and_a_rivals_claim(
 
 def test_another_authors_attestation_of_the_same_data_grants_no_rights(reader: Reader, models: Host) -> None:
     reader.open(models.address, f"model/{root('borrower').hex()}")
-    assert list_values(reader)[:2] == ["Daily News Archive", "Not stated"]
-    assert "neither attests “Daily News Archive” nor cites" in reader.told
+    assert "“Daily News Archive” (no attestation cited)" in read_row(reader, "made-from")
+    assert "its data's licence" in read_row(reader, "not-stated")
 
 
 def test_an_unknown_digest_is_neither_accused_nor_cleared(reader: Reader, models: Host) -> None:
     reader.open(models.address, place_of("unknown"))
     assert reader.page.locator("h1").inner_text() == "Not found in this log"
-    assert ("nor clears anybody" in reader.told, UNFLAGGED in reader.told, list_notices(reader)) == (True, False, [])
+    assert ("nor clears anybody" in reader.told, UNFLAGGED in reader.told) == (True, False)
     assert reader.page.locator(".model-answer h2").inner_text() == f"UNKNOWN: {root('Nimbus').hex()[:16]}…"
     reader.go(f"model/{root('Atlas-1B', 'model.safetensors').hex()}")  # a file's digest is known, though no model's
     assert "Atlas-1B" in reader.told
 
 
-def test_cards_have_a_value_and_a_tag_and_gaps_are_dashed(reader: Reader, models: Host) -> None:
+def test_a_fine_tune_has_its_bases_data_but_neither_its_result_nor_its_replay(reader: Reader, models: Host) -> None:
     reader.open(models.address, place_of("plain"))
-    assert list_values(reader) == ["Open Web Text 2026", "CC-BY-4.0", "accuracy 0.95", "2 of 8 segments replayed"]
-    assert reader.page.locator(".summary .tag").all_inner_texts() == [*3 * ["Self-reported"], "Second party"]
+    assert read_row(reader, "evaluation").startswith("Result: accuracy 0.95.")
+    assert f"{EXAMINER} replayed 2 of 8 segments exactly." in read_row(reader, "training")
     reader.go(place_of("fine-tuned"))
-    data, licences = "Open Web Text 2026, Daily News Archive", "CC-BY-4.0, licensed from rightsholders"
-    assert list_values(reader) == [data, licences, "Not stated", "Nobody"], "the base's training counts too"
-    styles = reader.page.locator(".summary").evaluate_all(
-        "all => all.map((card) => getComputedStyle(card).borderStyle)"
-    )
-    assert styles == ["solid", "solid", "dashed", "dashed"]
+    assert all(name in read_row(reader, "made-from") for name in ("Open Web Text 2026", "Daily News Archive"))
+    assert (read_row(reader, "evaluation"), "No examiner replayed it." in read_row(reader, "training")) == ("", True)
+    assert "CC-BY-4.0" in reader.page.locator(".stages").inner_text()
     reader.follow("Daily News Archive")
     assert reader.page.url.endswith(f"dataset/{root('Daily News Archive').hex()}/{OTHER_LAB}")
 
 
 def test_defect_a_model_tested_on_its_own_training_data_is_flagged(reader: Reader, models: Host) -> None:
     reader.open(models.address, f"model/{root('overfit').hex()}")
-    assert list_notices(reader) == ["Unreliable test: on its own training data"]
-    assert "on “Daily News Archive”, which is in the model's own training data" in reader.told
-    card = reader.page.locator(".summary.flagged")
-    assert (card.locator(".value").inner_text(), card.locator(".tag").inner_text()) == (
-        "accuracy 0.95",
-        "Unreliable test: on its own training data",
-    )
+    assert read_state(reader) == "FLAGGED"
+    assert "on “Daily News Archive”, which is in the model's own training data" in read_row(reader, "why")
+    assert reader.told.count("own training data") == 1
 
 
-def test_a_lead_is_said_without_statistics_and_leads_to_the_other_model(reader: Reader, models: Host) -> None:
+@pytest.mark.journey
+def test_a_lead_is_mentioned_once_in_the_answer_and_once_in_the_lineage(reader: Reader, models: Host) -> None:
+    def count_mentions(part: str) -> int:
+        """Count in folded text too."""
+        return len(re.findall(r"a lead|possible copy", reader.page.locator(part).text_content() or "", re.IGNORECASE))
+
     reader.open(models.address, place_of("finding"))
-    finding = reader.page.locator(".notice.plain .finding").inner_text()  # a lead is only a note
-    assert finding.startswith(
-        f"A lead, says {EXAMINER}: the weights of “Borealis” by {OTHER_LAB} resemble those of “Atlas-1B”"
-        f" (version 1.0) by {LAB}."
+    assert [count_mentions(part) for part in (".model-answer", ".family", "main")] == [1, 1, 2]
+    assert read_row(reader, "why").startswith(
+        f"{EXAMINER} reports a lead, which is not proof, that the weights of Borealis resemble those of"
+        f" {LAB}'s Atlas-1B@1.0. Similarity score 41.3"
     )
-    assert "“Atlas-1B” was logged earlier." in finding
-    assert ("a reason to investigate, not proof" in finding, "score" in finding) == (True, False)
-    assert "Similarity score 41.3" in (reader.page.locator(".finding details").text_content() or "")
-    assert (len(finding.split()) < 59, "evidence" in reader.told.lower()) == (True, False)
-    reader.follow("Open “Atlas-1B”")
-    assert (ATLAS in reader.page.url, list_notices(reader)) == (True, [])
-    assert "A lead, says" in reader.page.locator(".panel .finding").inner_text()
+    assert "evidence" not in reader.told.lower()
+
+    reader.follow("Atlas-1B@1.0")
+    assert (ATLAS in reader.page.url, read_state(reader)) == (True, UNFLAGGED)
+    assert [count_mentions(part) for part in ("[data-row=tests]", ".family", "main")] == [1, 1, 2]
+    assert list_works(reader.page.locator(".family .found")) == ["Borealis FLAGGED"]
 
 
 def test_a_weight_watermarks_caveats_are_visible_beside_its_link(reader: Reader, models: Host) -> None:
     reader.open(models.address)
     for name in ("student", "tuned"):
         reader.go(f"model/{root(name).hex()}")
-        visible = reader.page.locator(".finding").inner_text()
+        visible = reader.page.locator(".model-answer").inner_text()
         assert all(caveat in visible for caveat in CAVEATS)
 
 
@@ -183,9 +174,9 @@ def test_cite_proofs_and_check_my_files(reader: Reader, models: Host, story: Sto
     reader.open(models.address, place_of("withdrawn"))
     page.get_by_role("button", name="Cite").click()
     citation = page.locator("dialog[open] pre").inner_text()
-    assert citation.startswith(f"{LAB}, “Cirrus-Chat”, attested on 18 January 2027. Digest {digest}.")
+    assert citation.startswith(f"{LAB}, Cirrus-Chat@1.0, attested on 18 January 2027. Digest {digest}.")
     assert f"entry {story.indices['Cirrus-Chat']}," in citation
-    assert citation.endswith(f"Status: Withdrawn. {models.address}#/model/{digest}/{LAB}")
+    assert citation.endswith(f"State: WITHDRAWN. {models.address}#/model/{digest}/{LAB}")
     page.keyboard.press("Escape")
     page.get_by_role("button", name="Proofs", exact=True).click()
     with ZipFile(reader.save("Download", tmp_path)) as proofs:

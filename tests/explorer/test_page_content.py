@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from explorer.assessed_pages import list_texts
 from explorer.page_content import Question, list_said, outline, tell
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.encoding.statement import Statement, decode_statement, encode_statement
@@ -44,7 +45,6 @@ from support.graded_findings import EXAMINER, graded, make_case
 from support.hostile_attestations import STRANGER, make_unspoilt
 from support.predicate_values import generate
 
-UNREAD = "None of the entries that were read answers this. There are more entries, which this page did not read."
 FLOOD = 300
 
 
@@ -168,7 +168,10 @@ def told(tmp_path_factory: pytest.TempPathFactory, each_kind: tuple[World, dict[
             *(("lab", one) for one in (LAB, OTHER_LAB)),
             *(("alerts", most) for most in (2, 50)),
         ],
-        "flooded": [("identify", (root("tuned"),)), *(("model", root(one)) for one in ("tuned", "wild", "long"))],
+        "flooded": [
+            ("identify", (root("tuned"),)),
+            *((what, root(one)) for what in ("model", "stages") for one in ("tuned", "wild", "long")),
+        ],
         "kinds": [("entry", index) for index in range(len(each_kind[0].leaves))],
     }
     found = tell({name: (worlds[name], questions[name]) for name in worlds}, tmp_path_factory.mktemp("told"))
@@ -235,11 +238,11 @@ def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
     for name in ("opaque", "pair", "import"):
         page = files("model", files.story.id(name))
         assert (page["thing"]["index"], page["isCut"]) == (files.story.indices[name], False)
-        assert page["same"]["more"][0].startswith("It is identified only by its files.")
-    data, right, good, checked = files("model", files.story.id("opaque"))["answers"]
-    assert data["says"] == f"{LAB} states no training run and no base model for “opaque”."
-    assert right["says"] == f"“opaque” is under MIT, says {LAB}."
-    assert good["indices"] == checked["indices"] == files.at("measured")
+    page = files("model", files.story.id("opaque"))
+    assert list_texts(page["answer"], "not-stated")[0].startswith("what it was made from")
+    assert page["about"]["licences"] == ["MIT"]
+    (evaluated,) = (row["items"] for row in page["answer"]["rows"] if row["key"] == "evaluation")
+    assert evaluated[0]["indices"] == files.at("measured")
     assert files("model", files.story.id("tuned"))["thing"]["digest"] == root("tuned").hex()
 
 
@@ -318,25 +321,21 @@ def test_flood_hides_nothing_of_the_first_author_and_is_not_read(told: dict[str,
     assert (list_things(found)[0], found["warnings"], found["hasMore"]) == (("tuned", LAB, False), [], True)
     own, _ = found["competing"]["claims"]
     assert (own["thing"]["author"], list_said(own["withdrawals"])) == (LAB, ["as of 2027-03-01, reason: superseded"])
-    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} attested them, as “tuned@1”.", [gone])
-    assert all(
-        one["says"].startswith((LAB, "A limit left", "“tuned@1” is under Apache-2.0")) for one in page["answers"][:3]
-    )
+    assert (page["answer"]["heading"], list_said(page["warnings"])) == (f"WITHDRAWN: tuned@1 by {LAB}", [gone])
+    assert f"says {LAB}." in list_texts(page["answer"], "evaluation")[0]
+    assert page["about"]["licences"] == ["Apache-2.0"]
     assert page["isCut"]
     assert flooded.answers["model", root("tuned")]["entries"] < FLOOD / 2
 
 
 def test_what_was_not_read_is_not_said_to_be_missing(told: dict[str, Told]) -> None:
     page = told["flooded"]("model", root("wild"))
-    data, _, _, checked = page["answers"]
-    assert (page["isCut"], page["missing"], data["says"], checked["says"]) == (True, [], UNREAD, UNREAD)
+    assert (page["isCut"], page["missing"]) == (True, [])
 
 
-def test_long_run_is_one_moment_and_a_missing_part_is_told(told: dict[str, Told]) -> None:
+def test_long_run_is_one_sentence_and_a_missing_part_is_told(told: dict[str, Told]) -> None:
     def tell_steps(name: str) -> str:
-        return str(
-            [one for one in told["flooded"]("model", root(name))["timeline"] if "steps" in one["kind"]][-1]["sentence"]
-        )
+        return str(told["flooded"]("stages", root(name))["stages"][-1]["drawn"]["steps"]["sentence"])
 
     assert tell_steps("long") == (
         f"{LAB} recorded the training run “long-run” up to step 200, in 200 segments."

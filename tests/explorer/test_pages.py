@@ -11,6 +11,7 @@ from playwright.sync_api import Browser, expect
 
 from explorer.browser import Host, Reader, host, read
 from explorer.javascript import SOURCES, prepare_node
+from explorer.shown_works import read_state
 from explorer.sites import DATASET, MODEL, list_places, tell, write_site
 from glasslog.encoding.statement import STATEMENT_TYPE, Statement
 from glasslog.predicates.base import Subject
@@ -117,7 +118,7 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
         assert f"This is the digest of “tuned”, as {LAB} attested it" in reader.told, typed
     assert not [path for path in site.asked if digits[:8] in path.lower()], "no server is told"
     reader.search(digits[:16])
-    assert "parts cannot be searched for" in reader.told
+    assert "tuned@1 NOT FLAGGED" in reader.told
     reader.search(root("nobody's").hex())
     for said in (
         "No attestation with this digest",
@@ -141,11 +142,11 @@ def test_long_lists_come_by_pages(reader: Reader, site: Host) -> None:
 def test_a_withdrawal_stands_above_the_answers(reader: Reader, tmp_path: Path) -> None:
     told = tell(Story().add("withdrawal", Step(LAB, withdrawal_of("tuned"))))
     with host(write_site(told.world, tmp_path)) as site:
-        for place in (MODEL, f"search/{root('tuned').hex()}"):
+        for place, part in ((f"search/{root('tuned').hex()}", ".warnings"), (MODEL, "[data-row=why]")):
             reader.open(site.address, place)
-            assert str(told.indices["withdrawal"]) in reader.page.locator(".warnings").inner_text()
-        reader.open(site.address, MODEL)
-        assert reader.told.index("Withdrawn") < reader.told.index("Trained on")
+            assert str(told.indices["withdrawal"]) in reader.page.locator(part).inner_text()
+        assert read_state(reader) == "WITHDRAWN"
+        assert reader.told.index("WITHDRAWN") < reader.told.index("Made from")
 
 
 def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 from explorer.browser import host, read
 from explorer.pinned_logs import BRAZIL, FRANCE, GERMANY, HOSTILE, JAPAN, make_pinned_site
 from explorer.published_folders import choose_folder, read_table, read_verdict
+from explorer.shown_works import list_names, read_row, read_state
 from explorer.test_drawings import find_box
 from explorer.test_pages import OURS, SIDEWAYS, find_barriers
 from glasslog.predicates.field_types import TENSORS
@@ -35,7 +36,7 @@ def address(pinned):
 
 
 def list_rows(reader):
-    return reader.page.locator(".rows > li:visible > b").all_inner_texts()
+    return list_names(reader.page.locator(".rows > li:visible > b"))
 
 
 def test_a_log_of_pins_lists_and_counts_them_apart(reader, address):
@@ -75,7 +76,8 @@ def test_the_page_names_observers_and_links_to_the_commit(reader, address, pinne
     text = reader.page.locator("main").inner_text()
     assert "Institutes in Germany, Japan and Brazil received the same bytes." in text
     assert NOT_AUTHORSHIP in text
-    assert "Not flagged" in text
+    assert read_state(reader) == "UNKNOWN", "as `model assess` says of weights that nobody claims"
+    assert read_row(reader, "pin").startswith("It is not withdrawn")
     assert not CREDITS.search(text)
     link = reader.page.get_by_role("link", name="Open on Hugging Face").get_attribute("href")
     assert link == f"https://huggingface.co/{GPT2}/tree/{pinned.pins['base'].commit}"
@@ -91,15 +93,15 @@ def test_the_page_names_observers_and_links_to_the_commit(reader, address, pinne
 
 def test_declared_relatives_are_in_the_tree_and_leads_are_beside_it(reader, address, pinned):
     reader.open(address, f"pin/{pinned.indices['base']}")
-    assert reader.page.locator(".family .down .name").all_inner_texts() == ["org/child"]
-    assert reader.page.locator(".similar .name").all_inner_texts() == ["org/lookalike"]
+    assert list_names(reader.page.locator(".family .down .name")) == ["org/child"]
+    assert list_names(reader.page.locator(".similar .name")) == ["org/lookalike"]
     assert f"A lead, reported by the pinner {GERMANY}: 20 of 24" in find_box(reader, "org/lookalike").inner_text()
     assert "Declared by a model card" in reader.page.locator(".legend").inner_text()
 
     reader.go(f"pin/{pinned.indices['lookalike']}")
-    assert reader.page.locator(".similar .name").all_inner_texts() == [GPT2]
+    assert list_names(reader.page.locator(".similar .name")) == [GPT2]
     reader.go(f"pin/{pinned.indices['child']}")
-    assert reader.page.locator(".family .up .name").all_inner_texts() == [GPT2, "a rumour"]
+    assert list_names(reader.page.locator(".family .up .name")) == [GPT2, "a rumour"]
     assert "Licence on its model card: MIT" in find_box(reader, GPT2).inner_text()
 
 
@@ -107,11 +109,11 @@ def test_dropped_files_are_compared_with_the_pin(reader, address, pinned, tmp_pa
     reader.open(address, "file")
     choose_folder(reader, pinned.folders / "gpt2")
     assert read_verdict(reader) == "same"
-    assert f"These files match {GERMANY}\u2019s pin of “{GPT2}”" in reader.told
+    assert f"These files match {GERMANY}\u2019s pin of “hf://{GPT2}@" in reader.told
     assert not CREDITS.search(reader.told)
 
     reader.drop(pinned.folders / "gpt2" / "model.safetensors")
-    assert read_verdict(reader) == "partial"
+    assert read_verdict(reader) == "same"
 
     changed = shutil.copytree(pinned.folders / "gpt2", tmp_path / "changed")
     (changed / "config.json").write_text("{ }")
@@ -161,10 +163,10 @@ def test_a_release_shows_its_pinned_base_and_stays_its_labs(reader, tmp_path):
         assert f"according to {LAB}: CC-BY-NC-4.0" in find_box(reader, "org/other").inner_text()
 
         reader.go(f"pin/{pinned.indices['base']}")
-        assert reader.page.locator(".family .down .name").all_inner_texts() == ["translator", "org/child"]
+        assert list_names(reader.page.locator(".family .down .name")) == ["translator@1", "org/child"]
 
         reader.go(f"model/{root('org/lookalike').hex()}")
-        assert reader.page.locator("h1").inner_text() == "original"
+        assert reader.page.locator("h1").inner_text() == "original@1"
         assert "NOT FLAGGED" in reader.told
         assert "Pins of these weights" in reader.told
         assert reader.page.locator(".claims").count() == 0

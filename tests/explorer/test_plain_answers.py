@@ -6,6 +6,7 @@ import pytest
 
 from explorer.browser import host
 from explorer.named_log import attest_model, release, withdraw
+from explorer.shown_works import list_works
 from explorer.sites import write_site
 from explorer.test_pages import HOSTILE, OURS, SHOWN
 from glasslog.predicates.base import statement_id
@@ -78,7 +79,7 @@ def test_a_description_is_quoted_as_its_authors_text(reader, served):
 
 def test_a_publishers_fine_tune_is_in_the_family_and_lists_omit_its_id(reader, served):
     reader.open(served.address, f"model/{root('base').hex()}")
-    assert reader.page.locator(".family .down .name").all_inner_texts() == ["tuned"]
+    assert list_works(reader.page.locator(".family .down")) == ["tuned NOT FLAGGED"]
     reader.go("")
     assert ("tuned" in reader.told, "Publisher ID" in reader.told) == (True, False)
 
@@ -97,7 +98,10 @@ def test_a_name_cannot_pass_for_an_approval(reader, served):
 
 def test_a_labs_page_leads_with_its_flagged_models(reader, served):
     reader.open(served.address, f"lab/{OTHER_LAB}")
-    assert reader.page.locator(".notice.flagged :is(h2, a)").all_inner_texts() == ["Flagged in this log: 1", "recalled"]
+    assert reader.page.locator(".notice.flagged :is(h2, .work)").all_inner_texts() == [
+        "Flagged in this log: 1",
+        "recalled WITHDRAWN",
+    ]
     assert "Nothing found" not in reader.told
     reader.follow("recalled")
     assert "a problem with a licence, copyright or other rights" in reader.told

@@ -7,10 +7,12 @@ from dataclasses import replace
 
 import pytest
 
+from explorer.assessed_pages import list_texts
 from explorer.browser import host
 from explorer.indexed_logs import grow
 from explorer.javascript import ask
 from explorer.page_content import list_said, outline, tell
+from explorer.shown_works import read_state
 from explorer.sites import write_page
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.bundle.verifier import verify_bundle
@@ -129,12 +131,14 @@ def test_a_publishers_finding_is_at_most_a_lead(tmp_path):
 
 def test_a_sponsor_is_no_second_party(work, tmp_path):
     log = PublisherLog()
-    log.relay(log.admit("acme", OTHER_LAB), *work.values())
-    for member, is_answered in ((OTHER_LAB, False), (LAB, True)):
+    sponsor = "institute-1.example"  # a validator, whose replay would otherwise count
+    log.relay(log.admit("acme", sponsor), *work.values())
+    for member, is_answered in ((sponsor, False), (EXAMINER, True)):
         log.add(member, attest(replay))
         (page,) = describe(log, tmp_path / member, MODEL)
-        assert page["answers"][3]["isAnswered"] == is_answered
-        assert ("Not independent" in str(page["answers"][3]["more"])) != is_answered
+        training = " ".join(list_texts(page["answer"], "training"))
+        assert ("No examiner replayed it." in training) != is_answered
+        assert (f"{member} replayed" in training) == is_answered
 
 
 def test_a_reference_resolves_to_a_publisher_only_by_its_envelope(tmp_path):
@@ -235,7 +239,7 @@ def test_the_browser_shows_a_publishers_name(reader, work, tmp_path):
             assert "does not check sequence numbers" in reader.told
             if place.startswith("model"):
                 assert rival.name in reader.page.locator(".publishers").inner_text()
-                assert reader.page.locator(".warnings").count() == 0
+                assert read_state(reader) == "NOT FLAGGED"
             if place.startswith(("model", "lab", "search/acme")):
                 assert (find_barriers(reader), reader.page.evaluate(SIDEWAYS)) == ([], 0), place
         proof = reader.save("Download the proof", tmp_path).read_bytes()

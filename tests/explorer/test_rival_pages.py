@@ -4,10 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from explorer.assessed_pages import compare_answer, compare_flags, list_texts
 from explorer.browser import host
 from explorer.page_content import list_said, tell
+from explorer.shown_works import read_row
 from explorer.sites import write_site
-from explorer.test_model_answers import ungroup
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from support.audit_ledger import LAB, OTHER_LAB
@@ -93,22 +94,18 @@ def told(tmp_path_factory):
 
 
 @pytest.mark.parametrize("name", STORIES)
-def test_headline_and_flags_are_those_of_assess(told, name):
+def test_the_answer_and_flags_are_those_of_assess(told, name):
     case = told[name]
     for one in MODELS:
         page, assessment = case.page(one), assess(case.judgement.claims, case.judgement.report, root(one))
-        assert (page is None) == (assessment.headline is None)
+        assert (page is not None) == assessment.known
         if page is None:
             continue
-        assert (page["headline"]["sentence"] or "") == assessment.headline.sentence
-        assert list_said(page["warnings"]) == [notice.sentence for notice in assessment.notices]
-        assert page["cards"][-1]["value"] == assessment.cards[-1].value
+        compare_flags(page, assessment)
+        assert list_texts(page["answer"], "why") == list_texts(assessment.answer.to_value(), "why")
         assert page["isCut"] == (name == "flooded")
         if not page["isCut"]:
-            assert page["headline"]["points"] == assessment.headline.to_value()["points"]
-            assert [ungroup(each["says"]) for each in (page["same"], *page["answers"])] == [
-                ungroup(answer.says) for answer in assessment.answers
-            ]
+            compare_answer(page, assessment)
 
 
 def test_a_flood_hides_no_examiners_result(told):
@@ -124,7 +121,8 @@ def test_a_divergence_that_does_not_count_flags_nothing(told, name):
 
 @pytest.mark.parametrize(("name", "counts"), [("old-beacon", False), ("unknown-beacon", True)])
 def test_a_replay_is_judged_at_its_beacon_if_the_log_has_that_root(told, name, counts):
-    assert (told[name].story.indices["replay"] not in told[name].page("tuned")["headline"]["discounted"]) == counts
+    training = " ".join(list_texts(told[name].page("tuned")["answer"], "training"))
+    assert (f"{EXAMINER} replayed" in training) == counts
 
 
 def test_both_datasets_state_a_link_that_flags_only_the_later(told):
@@ -143,6 +141,6 @@ def test_every_way_leads_to_the_page_of_a_model_that_nobody_claims(told, reader,
             reader.go(place)
             with reader.turning():
                 reader.page.locator(f"main a[href^='#/model/{root(name).hex()}']").first.click()
-            assert f"No author in this log claims “{name}”." in reader.told
-            assert f"“{name}” by" not in reader.told
-            assert reader.page.locator(".notice.warnings").count() == 1
+            assert reader.page.locator(".model-answer h2").inner_text() == f"FLAGGED: {name}"
+            assert "No author in this log claims this model" in read_row(reader, "why")
+            assert read_row(reader, "why").count(f"{EXAMINER} reports") == 1

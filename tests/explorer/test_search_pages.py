@@ -11,6 +11,7 @@ from playwright.sync_api import Browser, Locator, expect
 from explorer.browser import Host, Reader, host, read
 from explorer.indexed_logs import grow
 from explorer.named_log import attest_model, make_named_log
+from explorer.shown_works import list_names, list_works
 from explorer.sites import tell, write_page, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.ledger.entry import number_entry
@@ -55,7 +56,7 @@ def rows(reader: Reader, heading: str) -> Locator:
 
 
 def names(reader: Reader, heading: str) -> list[str]:
-    return rows(reader, heading).locator("> b").all_inner_texts()
+    return [name.partition("@1")[0].strip("“”") for name in list_names(rows(reader, heading).locator("> b"))]
 
 
 def filters(reader: Reader) -> list[str]:
@@ -103,13 +104,13 @@ def test_every_result_shows_a_withdrawal(reader: Reader, site: Host) -> None:
     reader.open(site.address, "record")
     for place in ("", "search/borealis", "list/model", "list/release", "list/flagged"):
         reader.go(place)
-        flagged = reader.page.locator(".rows > li:visible", has=reader.page.locator(".tag.flagged"))
-        assert flagged.locator("> b, .tag").all_inner_texts() == ["Borealis-82M", "Withdrawn"], place
+        flagged = reader.page.locator(".rows > li:visible", has=reader.page.locator(".tag.flagged, .tag.contradicts"))
+        assert list_works(flagged) == ["Borealis-82M@1 WITHDRAWN"], place
     reader.go("search/northern")
     assert filters(reader) == ["All 1", "Models 1", "Flagged 1"]
     reader.go("search/82m")
     reader.page.get_by_role("button", name="Search file names").click()
-    expect(reader.page.locator(".entries:not(.rows) .tag.flagged")).to_have_text(["Withdrawn"] * 2)
+    expect(reader.page.locator(".entries:not(.rows) .tag.contradicts")).to_have_text(["WITHDRAWN"] * 2)
 
 
 def test_checkpoints_hide_no_release_and_counts_say_when_they_are_lower_bounds(reader: Reader, site: Host) -> None:
@@ -123,7 +124,7 @@ def test_checkpoints_hide_no_release_and_counts_say_when_they_are_lower_bounds(r
     expect(reader.page.get_by_role("link", name="step-4", exact=True)).to_be_focused()
     expect(reader.page.get_by_role("button", name="Show more")).to_be_hidden()
     reader.page.get_by_role("button", name="Flagged").click()
-    assert reader.page.locator(".rows > li:visible > b").all_inner_texts() == ["Borealis-82M"]
+    assert list_works(reader.page.locator(".rows > li:visible")) == ["Borealis-82M@1 WITHDRAWN"]
 
 
 def test_a_digest_shows_what_the_log_has_against_its_model(reader: Reader, tmp_path: Path) -> None:
@@ -162,6 +163,6 @@ def test_on_a_long_log_home_reads_no_models_unasked_and_statuses_follow_rows(rea
     reader.open(long.address)
     assert ("gpt2" in reader.told, [path for path in long.asked if "/index/4096/0/" in path]) == (False, [])
     reader.page.get_by_role("button", name="Load the newest models").click()
-    expect(rows(reader, "Newest models").locator(".tag.flagged")).to_have_text("Withdrawn")
+    expect(rows(reader, "Newest models").locator(".tag.contradicts")).to_have_text("WITHDRAWN")
     reader.go("list/flagged")
     expect(reader.page.locator(".filters button:visible")).to_have_text(["All 1", "Models 1"])

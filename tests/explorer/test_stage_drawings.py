@@ -48,8 +48,8 @@ def test_a_chat_model_lists_its_stages_with_their_raw_sources(reader: Reader, se
         ["web-tokens", "books-tokens"],
     )
     assert raw.locator("li").all_inner_texts() == [
-        "web-raw · Version 2026-10 · crawled · CC-BY-4.0",
-        "books-raw · crawled · CC-BY-4.0",
+        "web-raw@2026-10 NOT FLAGGED · crawled · CC-BY-4.0",
+        "books-raw NOT FLAGGED · crawled · CC-BY-4.0",
     ]
     assert "“tiny-base@1”" in stages.last.inner_text()
 

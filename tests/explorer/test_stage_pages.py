@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from explorer.assessed_pages import compare_answers, compare_cards_and_notices, compare_headline, compare_lineage
+from explorer.assessed_pages import compare_answer, compare_flags, compare_lineage, list_texts
 from explorer.page_content import list_said, tell
 from glasslog.claims.assessment.model_assessment import Assessment, assess
 from glasslog.claims.verdict.release_status import release_status
@@ -229,9 +229,8 @@ def test_the_page_and_the_verdict_are_pythons(told: dict[Any, Any], name: str, m
     both = told[name, model]
     assert (list_objections(both), both.verdict["isCut"]) == (both.objections, False)
     compare_lineage(both.page, both.assessment.lineage)
-    compare_headline(both.page, both.assessment)
-    compare_cards_and_notices(both.page, both.assessment)
-    compare_answers(both.page, both.assessment)
+    compare_flags(both.page, both.assessment)
+    compare_answer(both.page, both.assessment)
     assert [
         (
             each["number"],
@@ -248,7 +247,7 @@ def test_the_page_and_the_verdict_are_pythons(told: dict[Any, Any], name: str, m
 
 def test_a_chat_models_page_names_the_raw_text_of_its_pretraining(told: dict[Any, Any]) -> None:
     both = told["story", CHAT]
-    stages, (data, rights, *_) = both.stages["stages"], both.page["cards"]
+    stages = both.stages["stages"]
     assert [(each["run"]["name"], each["steps"]) for each in stages] == [
         ("pre", "70 steps"),
         ("mix", "20 steps"),
@@ -258,8 +257,10 @@ def test_a_chat_models_page_names_the_raw_text_of_its_pretraining(told: dict[Any
         ("sft", "10 steps"),
     ]
     assert list_names(stages[0]["rawSources"]) == ["web-raw", "books-raw"]
-    assert all(name in " ".join(data["detail"]) for name in RAW)
-    assert rights["value"] == "CC-BY-4.0, CC0-1.0"
+    sources = [source for stage in stages for source in stage["rawSources"] or stage["data"]]
+    assert {*RAW} <= {*list_names(sources)}
+    assert {source["licence"] for source in sources} == {"CC-BY-4.0", "CC0-1.0"}
+    assert any(text.startswith("That data comes from") for text in list_texts(both.page["answer"], "made-from"))
 
 
 @pytest.mark.parametrize(
@@ -286,7 +287,9 @@ def test_only_the_branch_that_diverged_is_flagged(told: dict[Any, Any]) -> None:
 
 
 def test_training_on_leaves_a_replayed_release_accounted_for(told: dict[Any, Any]) -> None:
-    assert told["training after a replay", "two"].page["headline"]["kind"] == "accounted"
+    assert "replayed every step exactly" in " ".join(
+        list_training(told["training after a replay", "two"].page["answer"])
+    )
 
 
 def test_the_curve_has_only_the_steps_that_led_to_the_model(told: dict[Any, Any]) -> None:
@@ -308,7 +311,7 @@ def test_an_average_has_a_strip_for_each_of_its_branches(told: dict[Any, Any]) -
 
 
 def list_training(answer: Any) -> list[str]:
-    return [item["text"] for row in answer["rows"] if row["key"] == "training" for item in row["items"]]
+    return list_texts(answer, "training")
 
 
 def test_a_long_run_is_judged_without_reading_all_of_it(tmp_path: Any) -> None:

@@ -6,6 +6,7 @@ import pytest
 
 from explorer.browser import host, read
 from explorer.published_folders import choose_folder, read_verdict
+from explorer.shown_works import list_works, read_row, read_state
 from explorer.sites import write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.predicates.base import Subject, list_subjects, statement_id
@@ -118,7 +119,7 @@ def served(scenes, tmp_path_factory):
 
 
 def list_flags(reader):
-    return reader.page.locator(".notice.flagged > h2").all_inner_texts()
+    return reader.page.locator(".notice.warnings > h2").all_inner_texts()
 
 
 def is_called_unflagged(reader):
@@ -128,15 +129,20 @@ def is_called_unflagged(reader):
 def test_a_withdrawn_release_of_a_grandparent_is_flagged_everywhere(reader, served, scenes, tmp_path):
     flag = "A source was withdrawn"
     reader.open(served.address, scenes.places["tensors-3-plain"])
-    assert (list_flags(reader), is_called_unflagged(reader)) == ([flag], False)
-    assert "backdoor" in reader.page.locator(".notice.flagged blockquote").inner_text()
+    assert read_state(reader) == "FLAGGED"
+    assert read_row(reader, "why").startswith("One of its sources was withdrawn")
+    assert "backdoor" in read_row(reader, "why")
     assert "Atlas-1B@1.1" in reader.page.locator(".status-notes").inner_text()
-    assert reader.page.locator(".relative .tag.flagged").all_inner_texts().count(flag) == 2
-    reader.follow("Open “Atlas-1B”")
-    assert list_flags(reader) == ["Withdrawn"]
+    assert list_works(reader.page.locator(".family")) == [
+        "Atlas-1B@1.0 WITHDRAWN",
+        "Atlas-Chat@1.0 FLAGGED",
+        "Atlas-Chat-Q4@1.0 FLAGGED",
+    ]
+    reader.follow("Atlas-1B@1.0")
+    assert read_state(reader) == "WITHDRAWN"
 
     reader.go("search/Atlas-Chat-Q4")
-    assert reader.page.locator(".rows > li").first.locator(".tag.flagged").all_inner_texts() == [flag]
+    assert reader.page.locator(".rows > li").first.locator(".tag").all_inner_texts() == ["FLAGGED", flag]
     reader.go("file")
     choose_folder(reader, get_download("tensors-3-plain").write(tmp_path))
     assert (read_verdict(reader), list_flags(reader)[0]) == ("refused", flag)
@@ -144,10 +150,10 @@ def test_a_withdrawn_release_of_a_grandparent_is_flagged_everywhere(reader, serv
 
 def test_a_superseded_source_is_a_note_and_its_authors_words_are_set_apart(reader, served, scenes):
     reader.open(served.address, scenes.places["tensors-6-plain"])
-    assert (list_flags(reader), is_called_unflagged(reader)) == ([], True)
+    assert is_called_unflagged(reader)
     notes = reader.page.locator(".status-notes")
     assert notes.locator("blockquote bdi").inner_text() == "<b>Not flagged</b>"
-    name = notes.locator("bdi", has_text="as of today. Not flagged:")
+    name = notes.locator("bdi", has_text="as of today. Not flagged:").first
     assert not set("“”") & set(name.inner_text())  # the author's quotation marks cannot end the page's own
     assert name.evaluate("name => getComputedStyle(name).fontStyle") == "italic"
     assert notes.evaluate("notes => getComputedStyle(notes).fontStyle") == "normal"
@@ -155,11 +161,11 @@ def test_a_superseded_source_is_a_note_and_its_authors_words_are_set_apart(reade
 
 def test_files_without_a_content_root_stay_withdrawn_under_another_name(reader, served, scenes, tmp_path):
     reader.open(served.address, "search/classifier")
-    assert reader.page.locator(".rows > li .tag.flagged").all_inner_texts() == ["Withdrawn"]
+    assert list_works(reader.page.locator(".rows")) == ["classifier@1.0 WITHDRAWN"]
     reader.follow("classifier")
     reader.page.reload()  # the address alone must lead to the model
     reader.settle()
-    assert list_flags(reader) == ["Withdrawn"]
+    assert read_state(reader) == "WITHDRAWN"
     reader.go("file")
     choose_folder(reader, get_download("joblib-7-repacked").write(tmp_path))
     assert read_verdict(reader) == "withdrawn"
@@ -177,7 +183,8 @@ def test_files_without_a_content_root_stay_withdrawn_under_another_name(reader, 
 )
 def test_the_page_and_the_file_check_agree(reader, served, scenes, tmp_path, download, verdict, flags):
     reader.open(served.address, scenes.places[download])
-    assert (list_flags(reader), is_called_unflagged(reader)) == (flags, not flags)
+    assert read_state(reader) == ("FLAGGED" if flags else "NOT FLAGGED")
+    assert reader.page.locator("[data-row=why] dd").count() == len(flags)
     reader.go("file")
     choose_folder(reader, get_download(download).write(tmp_path))
     assert (read_verdict(reader), list_flags(reader)[: len(flags)]) == (verdict, flags)
@@ -185,7 +192,6 @@ def test_the_page_and_the_file_check_agree(reader, served, scenes, tmp_path, dow
 
 def test_a_page_that_cannot_read_every_withdrawal_does_not_look_clean(reader, served, scenes, tmp_path):
     reader.open(served.address, scenes.places["tensors-12-plain"])
-    assert reader.page.locator(".notice.missing > h2").all_inner_texts() == ["Not fully read"]
     assert reader.page.locator(".model-answer").get_attribute("data-answer") == "unknown"
     assert "unread" in reader.page.locator("[data-row=why]").inner_text()
     assert reader.page.locator("[data-row=not-stated]").count() == 0

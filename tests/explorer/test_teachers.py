@@ -4,9 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from explorer.assessed_pages import compare_answers, compare_cards_and_notices, compare_headline, compare_lineage
+from explorer.assessed_pages import compare_answer, compare_flags, compare_lineage
 from explorer.browser import host
 from explorer.page_content import tell
+from explorer.shown_works import read_row, read_state
 from explorer.sites import tell as grow_site
 from explorer.sites import write_site
 from glasslog.claims.assessment.model_assessment import assess
@@ -105,9 +106,8 @@ def test_a_students_page_is_its_assessment(told, name):
     page, assessment = pages["model"], assess(judgement.claims, judgement.report, STUDENT)
     _, flags = STORIES[name]
     assert [warning["kind"] for warning in page["warnings"]] == flags
-    compare_cards_and_notices(page, assessment)
-    compare_answers(page, assessment)
-    compare_headline(page, assessment)
+    compare_flags(page, assessment)
+    compare_answer(page, assessment)
     compare_lineage(page, trace(judgement.claims, STUDENT))
 
 
@@ -138,8 +138,9 @@ def test_a_browser_shows_the_withdrawn_teacher_and_the_runs_other_models(reader,
     story = grow_site(use_every_role().recall())
     with host(write_site(story.world, tmp_path)) as site:
         reader.open(site.address, f"model/{STUDENT.hex()}")
-        assert reader.page.locator(".warnings h2").all_inner_texts() == ["A source was withdrawn"]
-        assert "Withdrawn" in reader.page.locator(".family .up .relative", has_text="CC-BY-NC-4.0").inner_text()
+        assert read_state(reader) == "FLAGGED"
+        assert read_row(reader, "why").startswith("One of its sources was withdrawn")
+        assert "WITHDRAWN" in reader.page.locator(".family .up .relative", has_text="CC-BY-NC-4.0").inner_text()
         assert reader.page.locator(".family .up .line", has_text="teacher in").count() == 2
         reader.go(f"entry/{story.indices['student run']}")
         assert "Its teachers: teacher, chat API." in reader.told

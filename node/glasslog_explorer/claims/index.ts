@@ -11,6 +11,5 @@ export { identify } from "./identify.ts";
 export { describeLab, listAlerts } from "./members.ts";
 export { describeModel } from "./model.ts";
 export { describeStanding, listUnweighed, listUnweighedAbout } from "./publishers.ts";
-export { describeStatus } from "./status.ts";
 export type * from "./types.ts";
 export { describeState, type Target } from "./work-state.ts";

@@ -15,15 +15,13 @@ import {
 import { findRequested } from "./attribution.ts";
 import { type Claim, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { describeClaims } from "./competing.ts";
 import { flagContaminated } from "./contamination.ts";
 import { type AnyFinding, findSuspect, isExaminer, listFindings } from "./examiner-checks.ts";
 import { sentenceKey } from "./formatting.ts";
-import { type Lineage, trace } from "./lineage.ts";
+import type { Lineage } from "./lineage.ts";
 import { type LoggedPin, listPinsOfWeights } from "./logged-pins.ts";
 import { flagOtherWithdrawal, toFlags, toNotes } from "./objection-text.ts";
 import { flagProhibitedUses } from "./prohibitions.ts";
-import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { listObjections, releaseStatus, weighPin } from "./release-status.ts";
 import { describeOtherLinks, flagResults } from "./result-flags.ts";
 import { findShownWork, weighResults } from "./result-weighing.ts";
@@ -35,37 +33,6 @@ const NOTES_MAX = 8;
 /** The most findings that a search by name reads. */
 const SUSPECTS_MAX = 16;
 const NO_CLAIMS: Status["competing"] = { kind: "model", claims: [], contested: [], isContested: false };
-
-/** Return the status of the claim of `requested`, by default the first author's; null if there is no such claim. */
-export async function describeStatus(
-  finder: Finder,
-  log: Log,
-  digest: Uint8Array,
-  requested?: string,
-  kinds: readonly ("model" | "dataset")[] = ["model", "dataset"],
-): Promise<Status | null> {
-  const [claims, publisher] = [new Claims(finder), await toAuthor(finder, requested)];
-  await claims.cover();
-  for (const kind of kinds) {
-    const root = await findRequested(claims, kind, digest, publisher);
-    const author = authorOf(asShown(root));
-    if (author === null || (publisher !== undefined && author !== publisher)) continue;
-    const [competing, flags] = await Promise.all([
-      describeClaims(claims, root, author),
-      trace(claims, root).then((lineage) => describeObjections(claims, log, lineage, toTrustedAs(requested, author))),
-    ]);
-    return { competing, ...flags, isCut: claims.isCut };
-  }
-  return kinds.includes("model") ? describeUnclaimed(claims, digest) : null;
-}
-
-/** Return the status of a model that nobody claims; null unless the log has findings about it. */
-async function describeUnclaimed(claims: Claims, digest: Uint8Array): Promise<Status | null> {
-  const root = await findRequested(claims, "model", digest);
-  if (!(await findUnclaimed(claims, root))) return null;
-  const flags = await flagResults(claims, await weighResults(claims, await findShownWork(claims, root)));
-  return { competing: NO_CLAIMS, ...selectCertain(claims, flags, []), isUnclaimed: true, isCut: claims.isCut };
-}
 
 /** Return the first finding about a model that nobody claims. A pin's page replaces it unless an examiner has a result. */
 export async function findUnclaimed(claims: Claims, root: Artifact): Promise<AnyFinding | undefined> {
@@ -108,17 +75,6 @@ export async function describePinStatus(claims: Claims, log: Log, pin: LoggedPin
     ...selectCertain(claims, [...flags, ...tested, ...withdrawn], [...notes, ...links]),
     isCut: claims.isCut,
   };
-}
-
-/** Return the flags and notes on the claim at the root of a lineage. `trustedAs` is as for `releaseStatus`. */
-export async function describeObjections(
-  claims: Claims,
-  log: Log,
-  lineage: Lineage,
-  trustedAs?: string,
-): Promise<Pick<Status, "warnings" | "notes">> {
-  const { flags, notes } = await listAllObjections(claims, log, lineage, trustedAs);
-  return selectCertain(claims, flags, notes);
 }
 
 /** Return all flags and notes on the claim at the root of a lineage. `trustedAs` is as for `releaseStatus`. */

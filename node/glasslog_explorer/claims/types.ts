@@ -139,7 +139,7 @@ export interface Identification {
   things: (ArtifactRef & { by: Uint8Array; isPart: boolean })[];
   /** The claims on the first artifact. */
   competing: CompetingClaims | null;
-  /** Doubts about the match itself. `describeStatus` has what the log has against a thing. */
+  /** Doubts about the match itself. `describeState` has what the log has against a thing. */
   warnings: CitedSentence[];
   /** The other entries that have one of the digests. */
   others: Entry[];

@@ -56,7 +56,7 @@ async function showRows(opened: Visit, { rows }: ModelAnswer): Promise<Child> {
   return lines.length > 0 && element("dl", {}, await Promise.all(lines));
 }
 
-/** Render a fact with its entries. The name of a work is a link to its page, with its state. */
+/** Render a fact with its entries. The first mention of a work is a link to its page, with its state. */
 async function showItem({ finder }: Visit, { text, indices }: AnswerItem): Promise<Child> {
   const phrases: Piece[][] = [];
   for (const piece of language.pieces(text)) {
@@ -64,10 +64,13 @@ async function showItem({ finder }: Visit, { text, indices }: AnswerItem): Promi
     if (last && last[0]?.about === piece.about) last.push(piece);
     else phrases.push([piece]);
   }
+  const linked = new Set<ArtifactRef>();
   const nodes = phrases.map(async (pieces) => {
     const work = pieces[0]?.about as ArtifactRef | undefined;
     const words = pieces.map(renderPiece);
-    return work ? workLink(await describeState(finder, work), words) : words;
+    if (!work || linked.has(work)) return words;
+    linked.add(work);
+    return workLink(await describeState(finder, work), words);
   });
   // An untranslated sentence must keep its own direction in a right-to-left page.
   return joined([element("span", { dir: "auto" }, await Promise.all(nodes)), sources(indices)]);

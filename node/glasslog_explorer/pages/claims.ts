@@ -8,7 +8,7 @@ import { type Child, element, joined } from "./dom.ts";
 import { qualifyDay } from "./independence.ts";
 import { readDigest } from "./routes.ts";
 import type { Screen } from "./screen.ts";
-import { type Visit, visit } from "./session.ts";
+import type { Visit } from "./session.ts";
 import { showWork, workLink } from "./status.ts";
 
 /** Parse the digest and the publisher from a route such as `DIGEST/lab-1.example`. */
@@ -109,15 +109,4 @@ export async function noteCompeting(
 function describeOrder({ kind, contested }: CompetingClaims): Child {
   const order = say(kind === "model" ? "model.claims.order" : "site.competing.order");
   return joined([...contested.map((sentence) => element("strong", {}, sentence)), order]);
-}
-
-// TO DELETE
-export async function showClaims(_: Log, competing: CompetingClaims | null, shown?: string | null): Promise<Child> {
-  return showCompeting(await visit(), competing, shown);
-}
-// TO DELETE
-export function noteClaims(competing: CompetingClaims, author: string): HTMLElement {
-  const place = element("div");
-  void visit().then(async (opened) => place.append(await noteCompeting(opened, competing, author)));
-  return place;
 }

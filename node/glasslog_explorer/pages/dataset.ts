@@ -70,17 +70,17 @@ export const showDataset: Page = async (screen, argument) => {
     showTrained(opened, thing, listIds(entry)),
     showAnswerableSources(finder, entry),
   ]);
-  const own = element(
-    "div",
-    {},
-    nameCaution(thing.name),
-    byline,
-    description(thing.author, dataset?.description),
-    dataset && showChips(dataset),
-  );
+  const own = [nameCaution(thing.name), byline];
   // Until the reader selects a claim, the top of the page takes no side.
   const isUndecided = !!claims && publisher === undefined;
   const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
+  const described = element(
+    "div",
+    { class: "described" },
+    isUndecided && own,
+    description(thing.author, dataset?.description),
+    dataset && showChips(dataset),
+  );
   await screen.show(opened, {
     kicker: say("site.claims.kind.dataset"),
     title: titleOf(competing, content.name, publisher),
@@ -96,7 +96,7 @@ export const showDataset: Page = async (screen, argument) => {
       answer,
       isCut && aside(say("site.cut")),
       claims,
-      isUndecided && own,
+      described,
       notes,
       answerable,
       summaryCards(cards),

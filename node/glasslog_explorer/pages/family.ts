@@ -252,7 +252,7 @@ class FamilyDrawing {
   #drawName(relative: Relative, found: WorkState | null): Child {
     const { thing, isUncited } = relative;
     if (!found) return artifactLink(thing);
-    if (relative === this.#root) return withState(found.name, thing, found.state);
+    if (relative === this.#root) return withState(element("span", {}, found.name), thing, found.state);
     // Anybody can attest a digest later, so only an attestation that was cited gives a source its name (Q6).
     if (isUncited && !thing.pinned) return workLink({ ...found, thing }, thing.name);
     return workLink(found);

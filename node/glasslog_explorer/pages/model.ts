@@ -176,7 +176,9 @@ function showChips({ about: { licences, architecture, parameters, format } }: Mo
 
 function showFacts({ thing, about }: ModelPage): Child {
   const block = (label: string, ...content: Child[]) => [element("h3", { class: "label" }, say(label)), content];
-  const releases = about.releases.map(({ version, index }) => joined([version, sources([index])]));
+  const releases = about.releases.map(({ version, index }) =>
+    joined([say("site.model.version", { version }), sources([index])], " · "),
+  );
   return [
     facts([
       [say("site.model.architecture"), about.architecture],

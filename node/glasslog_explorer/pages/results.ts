@@ -19,7 +19,7 @@ import { showPublisher } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
-import { flagTags, isFlagged, workLink } from "./status.ts";
+import { flagTags, workLink } from "./status.ts";
 
 /** In a longer log each status costs many requests, so rows appear first and their statuses follow. */
 export const SHORT_LOG = 16_384;
@@ -143,7 +143,8 @@ export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
 }
 
 function summarizeState(work: WorkState): RowStatus {
-  const isAgainst = work.state === "withdrawn" || work.state === "flagged" || isFlagged(work);
+  // Another member's withdrawal of a pin's weights changes no state, but must not be missed in the flagged list.
+  const isAgainst = work.state === "withdrawn" || work.state === "flagged" || work.warnings.length > 0;
   return { work, tags: flagTags(work), isFlagged: isAgainst, isCut: work.isCut };
 }
 

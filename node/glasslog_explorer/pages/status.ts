@@ -11,10 +11,10 @@ import {
   type WorkState,
 } from "../claims/index.ts";
 import { say } from "../sentences.ts";
-import { artifactLink, fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
-import { type Child, element, fill, joined } from "./dom.ts";
+import { artifactLink, fold, list, notice, paragraph, sources, tag } from "./components.ts";
+import { type Child, element, joined } from "./dom.ts";
 import { hrefOf } from "./routes.ts";
-import { type Visit, visit } from "./session.ts";
+import type { Visit } from "./session.ts";
 
 const NOTES_SHOWN = 8;
 
@@ -49,11 +49,6 @@ export function stateTag(state: State): HTMLElement {
   return element("span", attributes, say(`answer.state.${state}`));
 }
 
-/** Return whether the log has anything against the claim. If `status.isCut`, false does not mean that it has nothing. */
-export function isFlagged(status: Status | null): boolean {
-  return !!status && (status.competing.isContested || status.warnings.length > 0);
-}
-
 /** Render one tag for each kind of flag that the state does not name, and for what limits the state. */
 export function flagTags({ competing, warnings, isUnclaimed, isCut }: WorkState): Child {
   const kinds = listKinds(warnings).filter((kind) => kind !== "withdrawn");
@@ -66,19 +61,6 @@ export function flagTags({ competing, warnings, isUnclaimed, isCut }: WorkState)
   // Only the state has a colour, so that a row never shows two.
   const tags = labels.map((label) => label && tag(say(`site.status.${label}`), "plain"));
   return joined([...tags, isCut && tag(say("site.status.unread"), "missing")]);
-}
-
-/** Render one tag for each kind of flag; nothing if the claim has none. */
-export function statusTags(status: Status | null): Child {
-  if (!status) return null;
-  const { competing, warnings, isCut } = status;
-  return joined([
-    competing.isContested && tag(say("site.status.contested"), "flagged"),
-    ...listKinds(warnings).map((kind) => tag(say(`site.status.${kind}`), toneOf(warnings, kind))),
-    !competing.isContested && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
-    status.isUnclaimed && tag(say("site.status.unclaimed"), "plain"),
-    isCut && tag(say("site.status.unread"), "missing"),
-  ]);
 }
 
 /** Render one notice for each kind of flag, then the notes. A page that shows the claims side by side omits `competing`. */
@@ -150,16 +132,4 @@ async function showWarning(opened: Pick<Visit, "finder">, warning: Warning): Pro
 function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
   const weighty = warnings.filter(({ level }) => level !== "note");
   return [...new Set([...weighty, ...warnings].map(({ kind }) => kind))];
-}
-
-/** Refusals and warnings are amber. A lead is only a note (VD5). */
-function toneOf(warnings: readonly Warning[], kind: Warning["kind"]): Tone {
-  return warnings.some((warning) => warning.kind === kind && warning.level !== "note") ? "flagged" : "plain";
-}
-
-// TO DELETE
-export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status>) | null): Child {
-  const place = element("div");
-  void visit().then(async (opened) => fill(place, await showNotices(opened, status)));
-  return place;
 }

@@ -1,1 +1,0 @@
-export { describeReplay } from "./result-sentences.ts";
