@@ -161,8 +161,8 @@ def test_assess_fits_one_screen_and_begins_with_its_result() -> None:
     assert all(name in text for name in ("made from", "base", "corpus", "10 steps"))
     assert f"attested by {LAB}" not in text
     assert verbose.splitlines()[0] == lines[0]
-    assert "\nCONSISTENT: " in verbose
-    for detail in ("tune-run", "base-run", "claimed by the leader", "What was it trained on?"):
+    assert "  claims       consistent: " in verbose
+    for detail in ("tune-run", "base-run", "claimed by the leader", "Stage 2: "):
         assert detail in verbose
 
 
@@ -173,8 +173,8 @@ def test_the_first_line_of_assess_says_what_qualifies_the_result() -> None:
     )
     assert run_command(unconfirmed).stdout.startswith("UNKNOWN in an unconfirmed log: ")
     assert run_command(unknown).stdout.startswith("UNKNOWN: ")
-    assert "\nCONSISTENT in an unconfirmed log: " in run_command(f"{unconfirmed} --verbose").stdout
-    assert "\nNO CLAIM FOUND: " in run_command(f"{unknown} --verbose").stdout
+    assert run_command(f"{unconfirmed} --verbose").stdout.startswith("UNKNOWN in an unconfirmed log: ")
+    assert "The search covered" in run_command(f"{unknown} --verbose").stdout
 
 
 def test_lineage_shows_releases_and_pinned_bases() -> None:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -30,6 +31,7 @@ from glasslog_lab.recorder.artifact_locations import read_inputs
 from glasslog_lab.recorder.journal import read_start
 from glasslog_store import Store
 from glasslog_trials.testnet import Testnet as Network
+from support.answer_rows import read_rows
 from support.command_line import COMMAND, Outcome, run_cli
 from support.running_testnet import wait_until_idle
 from support.waiting import PATIENCE, wait_until
@@ -151,7 +153,7 @@ class Labs:
         assert assessed.returncode == 0, assessed
         heading, _, details = assessed.stdout.partition("\n")
         assert heading.startswith("NOT FLAGGED: "), assessed.stdout
-        assert "No contradiction" in details
+        assert re.search(r"claims +(consistent|incomplete)", details)
         assert not any(word in details for word in ("FLAGGED", "WARNING", "prohibit")), assessed.stdout
 
     def read_log(self) -> bytes:
@@ -350,7 +352,7 @@ def test_a_private_teacher_is_logged_only_if_the_lab_names_it(labs: Labs, case: 
     assert results["undeclared-data"] == ("pass" if is_named else "unable")
     assert ("REPLAY-11" in replayed.stderr) != is_named
     assert assessed["lineage"].get("unnamed_models") == (None if is_named else 1)
-    assert ("Other models that the run used: 1." in assessed["headline"]["sentence"]) == is_named
+    assert ("replayed every step exactly" in read_rows(assessed["answer"], "training")) == is_named
     labs.assert_honest(out)
 
     public = labs.read_log() + b"".join(file.read_bytes() for file in Path(out).iterdir())

@@ -19,6 +19,7 @@ from glasslog.text.sentences import say
 from glasslog_api.logged_model import read_logged_model
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_reader.log_view import LogView
+from support.answer_rows import read_rows
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
 from support.command_line import run_command
@@ -109,8 +110,8 @@ def test_the_answer_keeps_warnings_and_attributions(weights: str, state: str, ph
     ("weights", "phrases"),
     [
         ("distilled", ["[uncited-withdrawal]"]),
-        ("merged", [", and FLAGGED: ", "WITHDRAWN since 2027-03-01, reason: safety"]),
-        ("suspect", [f"Results that flag the model A lead, says {EXAMINER}: the weights of “suspect” resemble"]),
+        ("merged", ["FLAGGED: merged", "WITHDRAWN since 2027-03-01, reason: safety"]),
+        ("suspect", [f"why {EXAMINER} reports a lead", f"A lead by weight fingerprint, says {EXAMINER}"]),
     ],
 )
 def test_the_details_keep_warnings_and_attributions(weights: str, phrases: list[str]) -> None:
@@ -161,8 +162,8 @@ def test_publisher_selects_one_claim() -> None:
     assert (first.result, first.publisher, first.status) == ("contested", LAB, 1)
     assert (chosen.result, chosen.publisher, chosen.contested) == ("incomplete", OTHER_LAB, True)
     assert [claim["name"] for claim in chosen.claims] == ["Aurora", "gpt2"]
-    answers = json.dumps(chosen.to_dict()["answers"][:5])  # the last quotes a link, which names the first claim
-    assert ("gpt2" in answers, "Aurora" in answers, "safety" in answers) == (True, False, False)
+    told = chosen.answer["heading"] + read_rows(chosen.answer, "why", "made-from", "training", "evaluation")
+    assert ("gpt2" in told, "Aurora" in told, "safety" in told) == (True, False, False)
 
 
 @pytest.mark.parametrize(
@@ -180,15 +181,15 @@ def test_report_refuses_a_publisher_without_a_model() -> None:
 
 def test_descendant_quotes_its_author_and_warns_only_of_a_cited_withdrawal() -> None:
     output = assess("distilled")
-    assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
+    assert f"Declared as distilled from {OTHER_LAB}'s gpt2." in output
     assert ("Aurora" in output, "WITHDRAWN" in output, "WARNING" in output) == (False, False, False)
     assert "[uncited-withdrawal]" in output
-    assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in assess("citing")
+    assert f"{LAB} withdrew “Aurora” as of 2027-03-01. Reason: safety." in assess("citing")
 
 
 def test_weights_cited_through_two_authors_keep_each_name_and_withdrawal() -> None:
     output, asked = assess("merged"), f"{root('merged').hex()} {LOG}"
-    assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in output
+    assert f"{LAB} withdrew “Aurora” as of 2027-03-01. Reason: safety." in output
     (withdrawn,) = [line for line in output.splitlines() if "WITHDRAWN" in line]
     assert f"model Aurora {PUBLIC[:16]}, attested by {LAB}" in withdrawn
     listed = json.loads(run_command(f"model lineage {asked} --json")[1])["withdrawn_sources"]
@@ -204,15 +205,15 @@ def test_correction_keeps_its_author_first() -> None:
     assert f"; {LAB} attested them first" in assess("corrected")
 
 
-def test_match_by_digest_is_marked_and_each_sentence_names_its_model() -> None:
+def test_match_by_digest_is_marked() -> None:
     output = assess("matched")
-    assert f"was made from “s”. It cites no attestation; the digest matches “small”, attested by {OTHER_LAB}." in output
+    assert "Declared base: s (no attestation cited)." in output
     assert f"which {LAB} calls “s”, matched by digest: model small" in output
-    assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
+    assert f": model gpt2 {PUBLIC[:16]}, attested by {OTHER_LAB}" in output
 
 
 def test_base_with_only_a_name_is_shown_in_every_format() -> None:
-    assert f"{LAB} says that “mini” was fine-tuned from “org/base”, by name only." in assess("named")
+    assert "fine-tuned from “org/base”, by name only" in assess("named")
     for form in ("text", "svg", "prov-json"):
         output = run_command(f"model lineage {root('named').hex()} {LOG} --format {form}")[1]
         assert any(

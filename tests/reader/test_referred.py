@@ -13,6 +13,7 @@ from glasslog.ledger.entry import LeafKind, leaf_kind, number_entry
 from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.command_dispatch import build_app
 from glasslog_lab.recorder import Memory, Recorder
+from support.answer_rows import list_cited
 from support.audit_ledger import LAB, World, write_tiles_folder
 from support.command_line import invoke
 from support.weights_files import Given, make_safetensors
@@ -97,7 +98,7 @@ def test_what_is_referred_to_by_file_is_found_in_the_log(tmp_path: Path, monkeyp
     assessed: Any = json.loads(glasslog("model", "assess", "m.safetensors", *trusted, "--json"))
     dataset, run, *_, model, evaluation, _ = (one for one in range(world.state.size) if is_stated(world, one))
     assert [one["index"] for one in assessed["lineage"]["nodes"]] == [model, run, dataset]
-    assert assessed["answers"][3]["indices"] == [evaluation]
+    assert list_cited(assessed["answer"], "evaluation") == [evaluation]
     results = {one["rule"]: one["result"] for one in assessed["rules"]}
     assert (results["dangling-reference"], results["release-unevaluated"]) == ("pass", "pass")
     assert results["contamination"] == "fail", "it was measured on what it was trained on, and the log can say so"

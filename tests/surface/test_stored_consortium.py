@@ -118,11 +118,11 @@ def test_report_with_cosignatures_replays_to_the_same_conclusion(folder: Path) -
     with ZipFile(folder / "report.zip") as bundle:
         assert "cosignatures" in bundle.namelist()
     # The status is 3, because a report names the software that made it.
-    run_as_operator(folder, "log report --replay report.zip -o again.json", status=3)
+    replayed = run_as_operator(folder, "log report --replay report.zip -o again.json --json", status=3).json
     before = json.loads((folder / "report.json").read_text())
     again = json.loads((folder / "again.json").read_text())
     assert again["verdicts"] == before["verdicts"]
-    assert again["summary"]["headline"]["kind"] == before["summary"]["headline"]["kind"]
+    assert (replayed["concludes_otherwise"], "headline" in before["summary"]) == (False, True)
     assert again["summary"]["unexamined"] == before["summary"]["unexamined"]
 
 

@@ -234,12 +234,12 @@ def test_report_with_trust_and_transition_proofs_replays_to_the_same_conclusion(
         assert json.loads(bundle.read("manifest.json"))["trust"] == [EXAMINER]
         assert f"handover/{STORED_EPOCH - 1}" in bundle.namelist()
     # The status is 3, because a report names the software that made it.
-    run_as_operator(folder, "log report --replay report.zip -o again.json", status=3)
+    replayed = run_as_operator(folder, "log report --replay report.zip -o again.json --json", status=3).json
     before = json.loads((folder / "report.json").read_text())
     again = json.loads((folder / "again.json").read_text())
     assert again["verdicts"] == before["verdicts"]
     assert again["asked"]["trust"] == before["asked"]["trust"]
-    assert again["summary"]["headline"]["kind"] == before["summary"]["headline"]["kind"]
+    assert (replayed["concludes_otherwise"], "headline" in before["summary"]) == (False, True)
 
 
 def test_spool_queues_only_the_lines_that_were_added_to_a_sent_file(folder: Path) -> None:

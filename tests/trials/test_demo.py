@@ -33,6 +33,7 @@ from glasslog_trials.demo.lineage_trace import LineageWalker
 from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
+from support.command_line import run_cli
 from support.waiting import PATIENCE
 
 Json = dict[str, Any]
@@ -272,6 +273,23 @@ def run_demo(folder: Path, *options: str, **environment: str) -> tuple[Json, str
     return json.loads(done.stdout), done.stderr
 
 
+def check_the_lead_is_mentioned_twice(folder: Path) -> None:
+    """Require the copy's lead once in its answer and once in its lineage, from the command and in the report."""
+    mention = re.compile(r"^(?=.*basalt-one)(?=.*gazette-base).*\blead\b|Possible copy", re.MULTILINE)
+    read = "--log", folder / "site", "--policy", folder / "network/policy"
+    printed = run_cli("model", "assess", folder / "models/basalt-one", *read, "--verbose").stdout
+    answer, _, details = printed.partition("\nlineage\n")
+    lineage, _, verdicts = details.partition("\nverdicts\n")
+    assert [len(mention.findall(part)) for part in (answer, lineage, verdicts)] == [1, 1, 0], printed
+
+    # A drawing of the lineage repeats its text by design.
+    page = re.sub(r"<svg.*?</svg>", "", (folder / "report.html").read_text(), flags=re.DOTALL)
+    parts = [re.sub(r"<[^>]*>", "", part) for part in re.split(r"(?=<h2)", page)]
+    places = [part.strip().splitlines()[0] for part in parts for _ in mention.findall(part)]
+    assert len(places) == 2, places
+    assert (places[0].startswith("FLAGGED: basalt-one"), places[1].endswith(": Lineage")) == (True, True)
+
+
 @pytest.mark.main
 @pytest.mark.processes
 def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alone(tmp_path: Path) -> None:
@@ -290,6 +308,7 @@ def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alo
         verified = glasslog.verify(model["folder"], publisher=model["publisher"], policy=value["policy"], offline=True)
         assert verified.release.name == model["name"]
     assert not [*home.iterdir()]
+    check_the_lead_is_mentioned_twice(tmp_path / "a demo")
 
 
 @pytest.mark.processes

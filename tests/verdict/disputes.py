@@ -1,4 +1,4 @@
-"""Write the log of a dispute, and ask the report, `model assess` and the explorer for a model's headline."""
+"""Write the log of a dispute, and ask the report, `model assess` and the explorer for a model's answer."""
 
 import json
 from dataclasses import replace
@@ -78,10 +78,3 @@ def ask_explorer(questions):
         for log, folder, root in questions
     ]
     return [answers[0]["told"] for answers in ask("claims", {"logs": requests})["logs"]]
-
-
-def read_page_headline(page):
-    """Return the explorer's headline with the fields that it has in JSON."""
-    headline = dict(page["headline"])
-    headline["is_disputed"] = headline.pop("isDisputed")
-    return headline | {"sentence": headline["sentence"] or ""}

@@ -49,10 +49,16 @@ def test_the_answer_has_what_a_reader_needs(name, tmp_path):
     assert len(printed.split()) <= WORDS_MAX
 
 
-def test_verbose_begins_with_the_same_answer_and_has_the_same_status(tmp_path):
+def test_verbose_has_every_line_of_the_answer_and_the_same_status(tmp_path):
     case = CASES["a gap"]
     short, verbose = assess(case, tmp_path), assess(case, tmp_path, "--verbose")
-    assert verbose.stdout.startswith(short.stdout.partition("Trust policy")[0])
+    usual = short.stdout.partition("Trust policy")[0].splitlines()
+    lines = [line.partition(" (log index")[0] for line in verbose.stdout.splitlines()]
+    assert [line for line in lines if line in usual] == usual
+    as_json = assess(case, tmp_path, "--verbose", "--json").json["answer"]
+    texts = [item["text"] for row in as_json["rows"] for item in row["items"]]
+    assert any("The logged reason for the gap" in text for text in texts)
+    assert all(text in verbose.stdout for text in texts)
     assert "step-gap" in verbose.stdout
     assert short.returncode == verbose.returncode == 0
 

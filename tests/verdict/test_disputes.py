@@ -1,4 +1,4 @@
-"""Each kind of suspect gets the right headline in every reader (specs/protocol/disputes.md).
+"""Each kind of suspect gets the right answer in every reader (specs/protocol/disputes.md).
 
 Weights, fingerprints and `model match` are real. The guide "Investigate an accusation" also trains and replays.
 """
@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 from pypdfium2 import PdfDocument
 
+from explorer.assessed_pages import flatten_answer
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
@@ -21,6 +22,7 @@ from glasslog_artifacts.weights.attestation import make_model, make_model_attest
 from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 from support import claims_ledger
+from support.answer_rows import read_rows
 from support.command_line import run_cli
 from support.graded_findings import LEAK, UNABLE
 from support.hub_server import serve_hub
@@ -31,7 +33,6 @@ from verdict.disputes import (
     ask_explorer,
     cite_on_hub,
     digest,
-    read_page_headline,
     read_report,
     write_report,
 )
@@ -41,7 +42,8 @@ from verdict.record import MODEL, Finding, Reference, Run, Segment, Withdrawal
 pytestmark = [pytest.mark.journey, pytest.mark.usefixtures("hub")]
 
 ACCUSER, ACCUSED, BYSTANDER = LABS
-ALPHA, BETA = f"“alpha” by {ACCUSER}", f"“beta” by {ACCUSED}"
+ALPHA = f"{ACCUSER}'s alpha"
+REPLAYED = "replayed every step exactly. That does not show where the base or the data came from."
 REFUSAL = "We asked twice for the training files, and the lab did not provide them."
 SHAPE = (4, 256, 256)
 
@@ -155,37 +157,39 @@ def honest_sibling(scene):
     scene.match(by=ACCUSER)
     scene.match(public="base")
     scene.log.attest(scene.examiner, replay)
-    return "common-base", ["would explain a resemblance", f"reproduced 2 of 2 training segments of {BETA}"]
+    return None, ["both come from", REPLAYED]
 
 
 def swapped(scene):
     scene.begin("near", alpha_base=scene.base, base=scene.base, run={"gap": SWAPPED})
     scene.match(public="base")
-    return "gap", ["changed outside training before step 2", "changed: 4; the model has 4", "no replay covers that gap"]
+    return None, ["4 tensors changed outside training before step 2", SWAPPED]
 
 
 def swapped_and_silent(scene):
-    kind, facts = swapped(scene)
+    flag, facts = swapped(scene)
     scene.attest_finding(replace(claims_ledger.finding(None)[0], outcome="inconclusive", limitations=REFUSAL))
-    return kind, [*facts, REFUSAL]
+    return flag, [*facts, REFUSAL]
 
 
 def same_data_and_seed(scene):
     scene.begin("near", alpha_base=scene.base, base=scene.base, run={})
     scene.match()
-    return "common-base", [f"compared {BETA} with {ALPHA}. Their common base “acme/base” would explain a resemblance"]
+    return None, [f"could not tell whether beta copies {ALPHA}: both come from acme/base"]
 
 
 def accused_by_rival(scene):
     scene.begin("sibling")
     scene.match(by=ACCUSER)
-    return "open", [f"{ACCUSER} reported a link between {BETA} and {ALPHA}", "the claim of a party"]
+    return None, [f"{ACCUSER} reported a link between beta and {ALPHA}", "the claim of a party"]
 
 
 def disguised(scene, base=None):
     scene.begin("disguised", base=base)
     scene.match()
-    return "lead", [f"{scene.examiner} reports a lead that links {BETA} with {ALPHA}"]
+    return "lead", [
+        f"{scene.examiner} reports a lead, which is not proof, that the weights of beta resemble those of {ALPHA}"
+    ]
 
 
 def disguised_with_unrelated_base(scene):
@@ -201,7 +205,7 @@ def disguised_and_replayed(scene):
     replay = scene.begin("disguised", base=cite_on_hub("upload", digest("upload")), run={})
     scene.match()
     scene.log.attest(scene.examiner, replay)
-    return "lead", ["reports a lead", "replayed 2 of 2 segments", "says nothing about the origin of the start"]
+    return "lead", ["reports a lead", REPLAYED]
 
 
 def watermarked(scene):
@@ -215,21 +219,21 @@ def watermarked(scene):
 def declares_the_accusers_model(scene):
     scene.begin("near", base=Reference(MODEL, scene.root_of("alpha")))
     scene.match()
-    return "declared", ["that relation is declared. That says nothing about permission"]
+    return None, ["That is expected, because the relation is declared in the log."]
 
 
 def replayed_from_its_own_upload(scene):
     replay = scene.begin("near", alpha_base=scene.base, base=cite_on_hub("upload", digest("upload")), run={})
     scene.match(public="base")
     scene.log.attest(scene.examiner, replay)
-    return "open", ["does not show where the base or the data came from", "Ask the Hub for the date"]
+    return None, [REPLAYED, "the result was inconclusive", "Ask the Hub for the date"]
 
 
 def cites_the_accusers_model_under_another_name(scene):
     replay = scene.begin("near", base=cite_on_hub("base", scene.root_of("alpha")), run={})
     scene.match()
     scene.log.attest(scene.examiner, replay)
-    return "accounted", [f"from the base {ALPHA}"]
+    return None, [REPLAYED, f"resemble those of {ALPHA}", "the relation is declared"]
 
 
 def declares_its_source_after_the_evidence(scene):
@@ -290,14 +294,14 @@ def squeeze(text):
 
 
 @pytest.mark.parametrize("play", CASES)
-def test_every_reader_gives_the_right_headline(play, scene):
-    kind, facts = play(scene)
+def test_every_reader_gives_the_right_answer(play, scene):
+    flag, facts = play(scene)
     read, root = scene.read(), scene.root_of(scene.suspect)
     summary = read_report(read, root, scene.folder)["summary"]
     (page,) = ask_explorer([(scene.log, scene.copy, root)])
-    assert summary["headline"]["kind"] == kind
-    assert scene.assess("--json").json["headline"] == read_page_headline(page) == summary["headline"]
-    flags = [kind] if kind in ("lead", "evidence") else []
+    assert scene.assess("--json").json["answer"] == summary["answer"]
+    assert flatten_answer(page["answer"]) == flatten_answer(summary["answer"])
+    flags = [flag] if flag else []
     assert [each["kind"] for each in summary["notices"]] == [each["kind"] for each in page["warnings"]] == flags
 
     write_report(read, root, scene.folder / "report.pdf")
@@ -306,8 +310,7 @@ def test_every_reader_gives_the_right_headline(play, scene):
     whole_report = "".join(page.get_textpage().get_text_bounded(bottom=50) for page in pages)  # without the footers
     assert squeeze(summary["answer"]["heading"]) in squeeze(first_page)
     printed = scene.assess("--verbose").stdout
-    last_point = summary["headline"]["points"][-1]["sentence"][-40:]
-    for fact in (*facts, f"{ALPHA} was logged first", last_point):
+    for fact in (*facts, f"{ALPHA} was logged on"):
         assert squeeze(fact) in squeeze(whole_report)
         assert squeeze(fact) in squeeze(printed)
     assert (printed.startswith("FLAGGED"), " 0 updates" in printed, "theft" in whole_report) == (
@@ -349,7 +352,7 @@ def test_match_excludes_a_common_base_by_a_fingerprint_that_was_logged_later(sce
     scene.fingerprint(BYSTANDER, "base", "base")
     findings, printed = scene.match()
     assert (findings, "--public" in printed) == ({"alpha": "inconclusive"}, False)
-    assert f"excluded what they share with “base” by {BYSTANDER}" in scene.assess("--verbose").stdout
+    assert f"excluded what they share with {BYSTANDER}'s base" in scene.assess("--verbose").stdout
 
 
 def test_a_lead_remains_if_the_measured_common_base_does_not_explain_it(scene):
@@ -358,7 +361,7 @@ def test_a_lead_remains_if_the_measured_common_base_does_not_explain_it(scene):
     scene.log.attest(scene.examiner, replay)
     assert scene.match(public="unrelated")[0] == {"alpha": "linked"}
     assert scene.match()[0] == {"alpha": "inconclusive"}, "a test without the base must not replace that lead"
-    assert scene.assess("--json").json["headline"]["kind"] == "lead"
+    assert "reports a lead" in read_rows(scene.assess("--json").json["answer"], "why")
 
 
 def test_a_lead_ends_when_its_examiner_measures_that_a_public_model_explains_it(scene):
@@ -390,10 +393,10 @@ def copies(scene):
 
 def test_a_report_examines_the_longest_copy(scene, copies):
     (stale, current), root, bundle = copies, scene.root_of("near"), scene.folder / "bundle.zip"
-    assert read_report(stale, root, scene.folder)["summary"]["headline"]["kind"] == "none"
+    assert read_report(stale, root, scene.folder)["summary"]["notices"] == []
     report = read_report(stale, root, scene.folder, "--against", current[1], "--bundle", bundle)
     assert report["summary"] == read_report(current, root, scene.folder, "--against", stale[1])["summary"]
-    assert (report["summary"]["headline"]["kind"], report["summary"]["unexamined"]) == ("lead", 0)
+    assert (report["summary"]["notices"][0]["kind"], report["summary"]["unexamined"]) == ("lead", 0)
     replayed = run_cli("log", "report", "--replay", bundle, "--json").json
     assert (replayed["identical"], replayed["concludes_otherwise"]) == (True, False)
 
@@ -429,14 +432,14 @@ def test_a_signed_report_of_0_5_verifies_and_its_replay_says_that_it_now_conclud
     assert (replayed.returncode, "rules conclude otherwise" in replayed.stdout) == (3, True)
 
 
-@pytest.mark.parametrize(("replayed", "kind"), [((0, 1), "accounted"), ((0, 0), "none")])
-def test_a_replay_that_cites_a_publishers_envelopes_counts_each_segment_once(replayed, kind, tmp_path):
+@pytest.mark.parametrize(("replayed", "accounts"), [((0, 1), True), ((0, 0), False)])
+def test_a_replay_that_cites_a_publishers_envelopes_counts_each_segment_once(replayed, accounts, tmp_path):
     log, root, base = DisputeLog(), digest("tuned"), cite_on_hub("public", digest("public"))
     publisher = log.admit("blue", LABS[1])
     replay = log.log_run(publisher, "tuned", root, base)
     log.log_model(publisher, "tuned", root, base)
     log.attest(log.validators[0], replace(replay, heads=tuple(replay.heads[number] for number in replayed)))
-    headline = run_cli("model", "assess", root.hex(), *log.write(tmp_path), "--json").json["headline"]
+    answer = run_cli("model", "assess", root.hex(), *log.write(tmp_path), "--json").json["answer"]
     (page,) = ask_explorer([(log, tmp_path, root)])
-    assert headline["kind"] == kind
-    assert read_page_headline(page) == headline
+    assert (REPLAYED in read_rows(answer, "training")) == accounts
+    assert flatten_answer(page["answer"]) == flatten_answer(answer)

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from support.answer_rows import read_rows
 from support.command_line import run_cli
 from verdict.disputes import DisputeLog, digest
 from verdict.log_writer import LABS
@@ -33,8 +34,5 @@ def test_a_diverged_replay_still_counts(prepare, tmp_path):
     assert outcome.returncode == 1, outcome.stderr
     assessed = outcome.json
     codes = [each["code"] for status in assessed["release_status"] for each in status["objections"]]
-    assert (assessed["headline"]["kind"], assessed["result"], codes) == (
-        "diverged",
-        "contradictory",
-        ["replay-diverged"],
-    )
+    assert (assessed["result"], codes) == ("contradictory", ["replay-diverged"])
+    assert "got different weights from those logged" in read_rows(assessed["answer"], "why")

@@ -53,7 +53,7 @@ def test_weights_that_are_only_pinned_get_the_verdict_and_no_author(log):
     for command, options, status, unclaimed in (
         ("lineage", (), 0, "nobody has claimed them"),
         ("assess", (), 3, "UNKNOWN: "),
-        ("assess", ("--verbose",), 3, "nobody has claimed them"),
+        ("assess", ("--verbose",), 3, "No author in this log claims them"),
     ):
         outcome = log.run("model", command, root("base").hex(), *options)
         text = " ".join(outcome.stdout.split())
@@ -86,12 +86,12 @@ def test_a_pin_of_a_claimed_model_changes_no_result(log):
 @pytest.mark.parametrize(
     ("quoted", "pinner", "licence", "result"),
     [
-        (NON_COMMERCIAL, None, "MIT", "INCOMPLETE"),
-        (NON_COMMERCIAL, None, NON_COMMERCIAL, "CONSISTENT"),
-        ("LicenseRef-community", None, "MIT", "CONSISTENT"),
-        (None, LAB, "MIT", "INCOMPLETE"),
-        (None, THIRD_LAB, "MIT", "CONSISTENT"),
-        ("MIT", THIRD_LAB, "MIT", "CONSISTENT"),
+        (NON_COMMERCIAL, None, "MIT", "incomplete"),
+        (NON_COMMERCIAL, None, NON_COMMERCIAL, "consistent"),
+        ("LicenseRef-community", None, "MIT", "consistent"),
+        (None, LAB, "MIT", "incomplete"),
+        (None, THIRD_LAB, "MIT", "consistent"),
+        ("MIT", THIRD_LAB, "MIT", "consistent"),
     ],
 )
 def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, licence, result):
@@ -102,8 +102,11 @@ def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, lice
     assert (answer.startswith("NOT FLAGGED"), "org/base" in answer) == (True, True)
     outcome = log.run("model", "assess", root("tuned").hex(), "--verbose")
     text = " ".join(outcome.stdout.split())
-    assert (outcome.returncode, f"\n{result}: " in outcome.stdout) == (0, True)
-    assert f"The model card of {TITLE} declares {quoted or NON_COMMERCIAL}, says {LAB if quoted else pinner}." in text
+    assert (outcome.returncode, f"claims {result}: " in text) == (0, True)
+    if quoted:
+        assert f"by {LAB}, who quotes the licence {quoted} from its card" in text
+    else:
+        assert f"Its model card declares the licence {NON_COMMERCIAL}." in text
     assert (f"{pinner} pinned {TITLE}" in text) is (pinner is not None)
 
 
@@ -158,7 +161,8 @@ def test_a_report_shows_a_pin(log, name):
     log.add(OTHER_LAB, pin("base", card_license="MIT"))
     log.add(LAB, model("tuned", base_model=(cite_hub("base"),)))
     page = render_page(report_about(log, name)).decode().replace("<wbr>", "")
-    assert ("nobody has claimed them" if name == "base" else f"declares MIT, says {OTHER_LAB}") in page
+    assert f"{OTHER_LAB} pinned {TITLE}. Its model card declares the licence MIT." in page
+    assert ("No author in this log claims them" in page) == (name == "base")
 
 
 def test_a_report_describes_a_pin_as_no_claim():

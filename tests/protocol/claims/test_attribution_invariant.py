@@ -240,7 +240,7 @@ def summarize(number: int, claims: Claims) -> list[object]:
             each.result,
             each.lineage.publisher,
             len(each.lineage.missing),
-            [one.is_answered for one in each.answers],
+            [card.tone == "missing" for card in each.cards],
         )
         for each in assessed
     ]

@@ -30,10 +30,10 @@ def check_data(story, trust=()):
 
 def test_assessment_lineage_and_report_give_the_coverage() -> None:
     found = judge(make_budgeted())
-    assert (found.result.value, found.answers[1].more[-1]) == ("consistent", SAID)
+    assert found.result.value == "consistent"
     (stated,) = found.to_value()["lineage"]["coverage"]
     assert (stated["committed"], stated["partial"], stated["sentence"]) == (3, False, SAID)
-    assert SAID in report_story(make_budgeted(), model=root("tuned")).summary.model[1].more
+    assert SAID in report_story(make_budgeted(), model=root("tuned")).lineage.notes
     assert "coverage" not in judge(Story()).to_value()["lineage"]
 
 

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.claims import Answer, Judgement, Outcome
+from glasslog.claims import Judgement, Outcome
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
@@ -26,6 +26,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Share, Tries
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
+from support.answer_rows import list_cited, read_rows
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, names, root, subject, withdrawal_of
 from support.graded_findings import (
@@ -282,17 +283,14 @@ def test_findings_of_one_examiner_on_one_suspect_follow_one_another() -> None:
     assert len(groups) == len(set(groups)) == 4
 
 
-def answers_about(judged: Judgement, name: str) -> dict[str, Answer]:
-    return {one.question: one for one in assess(judged.claims, judged.report, root(name)).answers}
-
-
-def test_first_page_tells_evidence_first_and_what_was_found_in_others(case: Story, judged: Judgement) -> None:
-    checked = answers_about(judged, "student")["Who else checked it?"]
-    assert checked.says == f"Evidence by text watermark, says {EXAMINER}: “student” is linked with outputs of “tuned”."
-    assert case.indices["measured"] not in checked.indices, "its test is there"
-    used = answers_about(judged, "tuned")["Were other models tested for being derived from it?"]
-    assert used.says == checked.says
-    assert "Were other models tested for being derived from it?" not in answers_about(judged, "base")
+def test_answer_tells_evidence_first_and_what_was_found_in_others(case: Story, judged: Judgement) -> None:
+    student, tuned, base = (
+        assess(judged.claims, judged.report, root(name)).verbose_answer for name in ("student", "tuned", "base")
+    )
+    assert read_rows(student, "why").startswith(f"{EXAMINER} reports evidence that student shows the watermark of")
+    assert case.indices["measured"] not in list_cited(student), "its test is there"
+    assert list_cited(student, "why")[0] in list_cited(tuned, "tests")
+    assert list_cited(student, "why")[0] not in list_cited(base)
 
 
 def test_text_without_weights_is_known_by_its_name() -> None:

@@ -12,10 +12,12 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.publishers.statements import commit_as_publisher, make_sealed
+from glasslog.report.lineage_notes import list_notes
 from glasslog.sealing.commitments import decode_item
 from glasslog.sealing.field_commitments import seal_statement
 from glasslog.sealing.sealed_evaluation_thresholds import announce_threshold
 from support import claims_ledger as told
+from support.answer_rows import read_rows
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, names, root, subject
 from support.relayed_story import ACME, RIVAL, RelayedStory
@@ -99,11 +101,11 @@ def test_a_publishers_replay_counts_only_if_it_is_trusted() -> None:
         return diverged(RelayedStory().drop("finding"), RIVAL)
 
     found = judge(story())
-    assert (found.result.value, found.answers[4].is_answered) == ("consistent", False)
+    assert (found.result.value, found.cards[3].value) == ("consistent", "Nobody")
     assert "outcome diverged" in found.lineage.unweighed.describe()[0]
     assert any(RIVAL in item.what for item in report_story(story(), model=root("tuned")).not_checked)
     trusted = judge(story(), trust=[RIVAL])
-    assert (rules(trusted.judgement, Outcome.FAIL), trusted.answers[4].is_answered) == ({"replay-diverged"}, True)
+    assert (rules(trusted.judgement, Outcome.FAIL), trusted.cards[3].tone) == ({"replay-diverged"}, "flagged")
     assert trusted.lineage.unweighed.count == 0
 
 
@@ -111,12 +113,13 @@ def test_no_sponsor_of_a_publisher_is_an_independent_checker() -> None:
     def story():
         return by_acme().add("replay", Step(OTHER_LAB, told.replay))
 
-    assert judge(story()).answers[4].is_answered
+    assert judge(story(), trust=[OTHER_LAB]).cards[3].tone == "checked"
     second = Step(OTHER_LAB, lambda s: s.publisher(ACME).admission(f"acme@{OTHER_LAB}"))
     for dependent in (story().by("replay", LAB), story().add("second sponsor", second)):
-        answer = judge(dependent).answers[4]
-        assert not answer.is_answered
-        assert answer.more[0].startswith("Not independent")
+        found = judge(dependent, trust=[LAB, OTHER_LAB])
+        assert found.cards[3].value == "Nobody"
+        assert "No examiner replayed it." in read_rows(found.answer, "training")
+        assert "a party's sponsor" in read_rows(found.answer, "statements")
 
 
 def test_a_member_that_cites_an_envelope_is_bound_by_the_publishers_earlier_terms_only() -> None:
@@ -144,14 +147,14 @@ def test_a_publishers_attestation_is_not_found_by_digest_or_inner_id() -> None:
 def test_a_cited_model_that_is_disowned_later_is_marked() -> None:
     found = judge(on_acmes_base().disown(ACME, "base"))
     assert found.lineage.nodes[root("base")].disowned_at is not None
-    assert any("denies having signed" in sentence for sentence in found.answers[0].more)
+    assert f"“base”, which may not come from {ACME}" in read_rows(found.answer, "why")
     assert judge(on_acmes_base().disown(ACME, "base", after="base")).result.value == "incomplete"
 
 
 def test_a_disowned_model_and_release_do_not_pass_as_the_publishers() -> None:
     found = judge(by_acme().disown(ACME, "tuned"))
     assert (found.result.value, found.lineage.releases, found.lineage.claimants) == ("incomplete", [], [])
-    assert "has disowned" in found.answers[0].says
+    assert "denies having signed" in read_rows(found.answer, "why")
     assert [line.split()[:2] for line in describe_withdrawn(found.lineage)] == [
         ["DISOWNED:", "model"],
         ["DISOWNED:", "release"],
@@ -188,10 +191,10 @@ def test_attack_withdraws_the_victims_models(reason: str) -> None:
     def stolen():
         return by_acme().add("theft", Step(ACME, told.withdrawal("tuned", TENSORS), members={"reason": reason}))
 
-    assert any("withdrew" in sentence for sentence in judge(stolen()).answers[0].more)
+    assert "withdrew" in read_rows(judge(stolen()).answer)
     found = judge(stolen().disown(ACME, "theft"))
     assert (found.result.value, [release.withdrawal for release in found.lineage.releases]) == ("consistent", [None])
-    assert not any("withdrew" in sentence for sentence in found.answers[0].more)
+    assert "withdrew" not in read_rows(found.verbose_answer)
 
 
 def test_attack_abandons_a_bad_record() -> None:
@@ -203,7 +206,7 @@ def test_attack_abandons_a_bad_record() -> None:
     found = judge(story, publisher=fresh)
     assert not rules(found.judgement, Outcome.FAIL)
     admitted = found.judgement.date(story.indices["admission"])
-    assert any(f"admitted on {admitted}" in sentence for sentence in found.answers[0].more)
+    assert any(f"admitted on {admitted}" in note for note in list_notes(found))
     assert ACME in {claim.author for claim in found.lineage.unweighed.listed}
 
 

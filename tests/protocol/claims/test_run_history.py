@@ -18,6 +18,7 @@ from glasslog.predicates.training import Seam
 from glasslog.text.sentences import say
 from glasslog_api.parts.runs import check_training
 from support import claims_ledger as told
+from support.answer_rows import read_rows
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, fixes, names, root, subject, withdrawal_of
 from support.training_stories import (
@@ -261,7 +262,10 @@ def test_a_fork_without_a_resume_contradicts_only_the_releases_at_or_after_it():
 def test_a_later_gap_counts_if_it_covers_earlier_steps(seams, counts):
     story = Training().start("first", "noise", "books").train("half", "first").train("one", "half")
     found = Answers(story.publish("one", "first").train("two", "one", seams=seams), "one")
-    assert ("no-run" in found.unmet, found.assessed.headline.kind == "gap") == (counts, counts)
+    assert ("no-run" in found.unmet, "Honest runs have gaps too." in read_rows(found.assessed.answer, "training")) == (
+        counts,
+        counts,
+    )
     assert found.list_rules(Outcome.UNABLE) == ({"step-gap"} if counts else set())
 
 
@@ -298,9 +302,9 @@ def test_a_beacon_must_follow_the_segments_of_the_sampled_branch():
 def test_a_divergence_counts_only_against_the_releases_to_which_its_segment_led(weights, counts):
     found = Answers(branch_twice().replay("b", "b", outcome="diverged"), weights)
     assert found.objections == {"replay-diverged" if counts else "related-result"}
-    assert (found.result, found.assessed.headline.is_disputed) == ("contradictory" if counts else "consistent", counts)
-    answers = str([answer.to_value() for answer in found.assessed.answers])
-    assert (say("headline.discounted.elsewhere") in answers) != counts
+    expected = ("contradictory", "flagged") if counts else ("consistent", "not-flagged")
+    assert (found.result, found.assessed.answer.state) == expected
+    assert (say("headline.discounted.elsewhere") in read_rows(found.assessed.answer)) != counts
 
 
 def test_a_later_segment_that_cannot_be_replayed_changes_no_earlier_release():

@@ -19,6 +19,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.builder import truncate_lineage
 from glasslog_reader.reporting.html_page import render_page
 from support import claims_ledger as told
+from support.answer_rows import read_rows
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, fixes, names, root, subject, withdrawal_of
 from support.example_counts import few
@@ -88,9 +89,7 @@ def test_what_lies_beyond_a_pinned_base_is_reported_as_unknown(published: Assess
     for rule in ("licence-widened", "contamination"):
         [note] = result_of(published.judgement, rule).notes
         assert f"the Hub base {cited} is not in the log" in note.fact
-    data, right = published.answers[1:3]
-    assert f"from “{cited}”. That model is on Hugging Face" in data.says
-    assert f"The log has no attestation of the base model {cited}. See its repository for its licence." in right.more
+    assert REPOSITORY in read_rows(published.answer, "made-from")
     assert [answer.note for _, answer in published.documented] == [f"does not cover the Hub base {cited}"] * 3
 
 
@@ -337,7 +336,7 @@ def test_withdrawn_model_is_known_and_a_gap_until_it_is_attested_again() -> None
     assert (assessment.known, assessment.result.value, assessment.lineage.releases) == (True, "incomplete", [])
     assert [entry.claim.predicate.NAME for entry in assessment.lineage.withdrawn] == ["model", "release"]
     assert assessment.lineage.missing[0][0].endswith("was withdrawn as an error")
-    assert "Reason: error." in assessment.answers[0].more[-1]
+    assert "Reason: error." in read_rows(assessment.answer, "why")
     story = make_published().add("gone", by_content("tuned", TENSORS, "error"))
     story.copy("model again", "tuned").copy("release again", "release")
     assert assess_story(story).result.value == "consistent", "the same attestations, logged after the withdrawal"
@@ -421,7 +420,7 @@ def test_withdrawal_escapes_no_replay_finding_or_threshold(rule: str) -> None:
 def test_neither_a_later_segment_nor_a_withdrawal_changes_a_replays_coverage(withdrawn) -> None:
     story = with_replay(make_published()).copy("tune-3", "tune-2", number=3)
     story = withdraw(story, withdrawn) if withdrawn else story
-    assert "replayed 1 of 2 segments" in assess_story(story).answers[4].says
+    assert "replayed 1 of 2 segments" in read_rows(assess_story(story).verbose_answer)
 
 
 def test_examiner_can_withdraw_its_own_replay() -> None:

@@ -10,6 +10,7 @@ from glasslog.claims.index.weights_attribution import Basis
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from support import claims_ledger as told
+from support.answer_rows import list_cited
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, names, root
 
@@ -118,6 +119,4 @@ def test_an_ungraded_finding_is_only_quoted() -> None:
     assessment = assess_story(story, "tuned")
     (result,) = (result for result in assessment.judgement.results if result.rule.name == "undeclared-derivation")
     assert (assessment.result.value, result.kept, assessment.notices) == ("consistent", [], ())
-    assert assessment.headline is not None
-    quoted = [point.indices for point in assessment.headline.points if point.section == "parties"]
-    assert quoted == [(story.indices["finding"],)]
+    assert list_cited(assessment.answer, "statements") == [story.indices["finding"]]

@@ -15,6 +15,7 @@ from glasslog_reader.lineage.layout import Layout, lay_out_family
 from glasslog_reader.reporting.blocks import Drawing, Panel, Table, Text, list_texts
 from glasslog_reader.reporting.outline import lay_out_report
 from glasslog_reader.reporting.shared_wording import read_dates
+from support.answer_rows import list_items
 from support.audit_ledger import LAB, OTHER_LAB, flip
 from support.claims_ledger import EXAMINER, Step, Story, names, root, withdrawal_of
 from support.graded_findings import CAVEATS, make_case, make_leak
@@ -89,7 +90,7 @@ def test_authors_own_words_are_quoted_under_their_name() -> None:
     story.add("withdrawal", Step(LAB, withdrawal_of("tuned"), members={"description": "The licence forbids it."}))
     document = report_story(story)
     assert f"In the words of {LAB}: “Writes recipes.”" in read_section(document, "family")
-    assert f"In the words of {LAB}: “The licence forbids it.”" in read_section(document, "results")
+    assert any("It explains: “The licence forbids it.”" in text for text in read_summary(document))
 
 
 def test_the_suspect_is_amber_in_its_own_family_and_the_reference_is_not(leak: ReportDocument) -> None:
@@ -101,7 +102,6 @@ def test_defect_question_is_not_followed_by_answers_to_other_questions(leak: Rep
     at = texts.index(QUESTION)
     assert texts[at - 1] == "Question put to the examiner"
     assert texts[at + 1].startswith("glasslog does not interpret this question.")
-    assert leak.summary.model[0].says.startswith("Yes."), "the JSON keeps its answers"
     assert not [text for text in texts if re.search(r"\bYes\b", text)]
 
 
@@ -142,16 +142,17 @@ def test_cards_and_notices_are_those_of_the_assessment(leak: ReportDocument) -> 
     assert len(assessment.cards) == 4
 
 
-def test_the_appendices_have_the_headline_and_all_its_points(leak: ReportDocument) -> None:
-    headline, texts = leak.summary.headline, read_section(leak, "results")
-    assert headline is not None
-    assert texts[0] == headline.sentence
-    assert all(read_dates(point.sentence) in " ".join(texts) for point in headline.points)
+def test_the_first_page_and_an_appendix_share_the_verbose_answer(leak: ReportDocument) -> None:
+    told = make_leak().tell()
+    verbose = list_items(assess(told.claims, told.report, root("student")).verbose_answer)
+    first_page, appendix = " ".join(read_summary(leak)), " ".join(read_section(leak, "results"))
+    places = [(item["text"] in first_page, read_dates(item["text"]) in appendix) for item in verbose]
+    assert set(places) == {(True, False), (False, True)}
 
 
 def test_the_appendices_have_the_conditions_of_the_datas_licence() -> None:
     document = report_story(Story().change("corpus", license="CC-BY-NC-4.0"), model=root("base"))
-    assert "CC-BY-NC-4.0 allows only non-commercial use" in " ".join(read_section(document, "model"))
+    assert "CC-BY-NC-4.0 allows only non-commercial use" in " ".join(read_section(document, "lineage"))
 
 
 @pytest.mark.parametrize("name", ["student", "tuned"])
@@ -164,7 +165,7 @@ def test_a_model_is_not_flagged_because_another_is_linked_with_it() -> None:
     document = report_story(make_leak(), model=root("tuned"))
     assert "flagged" not in {panel.tone for panel in list_panels(document)}
     assert any(text.startswith("NOT FLAGGED: tuned") for text in read_summary(document))
-    assert "Results that neither flag nor clear the model" in read_section(document, "results")
+    assert "tests" in read_summary(document)
     family = find_family(document)
     assert [box.part.name for box in family.boxes if box.tone == "flagged"] == ["student"]
     assert [[line.text for line in arrow.label] for arrow in family.arrows if not arrow.head] == [
@@ -189,7 +190,7 @@ def test_a_broken_log_gets_no_cards_and_no_family() -> None:
     texts = read_summary(document)
     assert texts.index("The log: broken") < texts.index("why")
     assert texts[texts.index("why") + 1].startswith("This copy of the log is broken, so it supports no answer.")
-    texts += read_section(document, "family")
+    assert "family" not in {section.name for section in lay_out_report(document, None).sections}
     assert (document.summary.cards, "Family" in texts, "tuned" in " ".join(texts)) == ((), False, False)
 
 

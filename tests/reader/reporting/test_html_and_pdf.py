@@ -173,9 +173,9 @@ def test_page_and_print_say_what_the_document_says(plain: ReportDocument) -> Non
     printed = re.sub(r"[\s\ufffe\u0002]", "", read_pdf(render_pdf(plain)))
     printed = re.sub("Thelogproves.{60,120}glasslogauditreport.{16}…·page[0-9]+", "", printed)
     sentences = [*plain.summary.does_not_show, read_dates(plain.standing.general)]
-    sentences += [
-        said for answer in plain.summary.model for said in (answer.question, answer.says, *map(read_dates, answer.more))
-    ]
+    assert plain.lineage is not None
+    sentences += [read_dates(item.text) for row in plain.summary.details for item in row.items]
+    sentences += map(read_dates, plain.lineage.notes)
     sentences += [answer.sentence for answer in plain.summary.answers]
     sentences += [instance.line for rule in plain.custody_rules for instance in rule.instances]
     sentences += [describe_date(one) for one in plain.standing.stated] + [one.fact for one in plain.clock_findings]

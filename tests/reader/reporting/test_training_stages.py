@@ -13,6 +13,7 @@ from glasslog.claims.assessment.model_assessment import Assessment, assess
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from glasslog.report import ReportDocument
 from glasslog_reader.lineage.layout import lay_out_family
+from support.answer_rows import read_rows
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.claims_ledger import EXAMINER, Step, Story, dataset, names, root, withdrawal
 from support.command_line import run_cli
@@ -31,8 +32,6 @@ from support.pretraining_log import (
     make_pretraining,
 )
 from support.reports import make_order, report_on, report_story
-
-DATA, LICENCES, CHECKED = 1, 2, 4
 
 
 @pytest.fixture(scope="module")
@@ -93,10 +92,12 @@ def test_json_has_the_stages_in_order_with_steps_data_and_raw_sources(document: 
     assert list_names(training["raw_sources"]) == [*RAW, "chat"]
 
 
-def test_the_answers_and_cards_cover_all_stages(document: ReportDocument) -> None:
-    answer, (data, licences, *_) = document.summary.model[DATA], document.summary.cards
-    assert answer.says == f"The log shows 6 stages of training that led to “{CHAT}”."
-    assert answer.more[0] == (
+def test_the_summary_and_cards_cover_all_stages(document: ReportDocument) -> None:
+    training = document.summary.training
+    data, licences, *_ = document.summary.cards
+    assert training is not None
+    assert training.stages_count == 6
+    assert training.stages[0].describe() == (
         f"Stage 1: {LAB} says that its run “pre” trained for 70 steps on “web-tokens”, “books-tokens”."
         " Raw sources of that data: “web-raw”, “books-raw”."
         " Restarts: 2. Discarded steps, not counted: 14. Other branches, not counted: 1."
@@ -106,7 +107,8 @@ def test_the_answers_and_cards_cover_all_stages(document: ReportDocument) -> Non
         f"Raw sources: {', '.join(RAW)}, chat.",
     )
     assert (licences.value, licences.detail) == ("CC-BY-4.0, CC0-1.0", ("Stated kinds of source: crawled, synthetic.",))
-    assert "CC-BY-4.0, CC0-1.0" in document.summary.model[LICENCES].more[-1]
+    assert document.lineage is not None
+    assert all(any(note.startswith(f"“{name}”") and "CC" in note for note in document.lineage.notes) for name in RAW)
 
 
 def test_a_condition_on_the_raw_text_reaches_the_card() -> None:
@@ -183,7 +185,7 @@ def test_a_partly_reproduced_replay_says_how_many_segments_had_each_outcome() ->
             add_replay(story, "run", ["exact"] * 5 + ["unable"] * 3, segments=8)
     add_release(story, CHAT, ["run"])
     assessment = assess_story(story)
-    assert assessment.answers[CHECKED].says == (
+    assert read_rows(assessment.verbose_answer, "training").endswith(
         f"{EXAMINER} says that it replayed 5 of 10 segments of the training run, with the same result."
         " It could not replay 3 other sampled segments. 2 more were not sampled, or were logged later."
     )

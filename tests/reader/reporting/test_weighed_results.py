@@ -13,6 +13,7 @@ from glasslog.report import ReportDocument
 from glasslog_reader.lineage.layout import lay_out_family
 from glasslog_reader.reporting.blocks import Panel, list_texts
 from glasslog_reader.reporting.outline import lay_out_report
+from support.answer_rows import read_rows
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import EXAMINER, Step, Story, finding, model, names, root, subject
 from support.command_line import run_cli
@@ -70,15 +71,15 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
     world = examine_outsider(algorithm).grow()
     log, digest, document = write_log(world, tmp_path), root("outsider").hex(), report_about(world, "outsider")
     assert "FLAGGED: outsider" in read_summary(document)
-    headline = f"{EXAMINER} reports evidence that links “outsider” with “tuned” by {LAB}"
-    assert any(text.startswith(headline) for text in read_sections(document))
+    link = f"{EXAMINER} reports evidence that outsider shows the watermark of {LAB}'s tuned"
+    assert any(text.startswith(link) for text in read_summary(document))
     assert list_flagged_boxes(document) == ["outsider"]
     answer = run_cli("model", "assess", digest, *log).stdout
     assert answer.splitlines()[0] == "FLAGGED: outsider"
     assert all(fact in answer for fact in (EXAMINER, "evidence", "watermark", "tuned", "No author"))
     assessed = run_cli("model", "assess", digest, *log, "--verbose")
     assert assessed.returncode == 1
-    assert "UNCLAIMED, and FLAGGED: Evidence of reuse" in assessed.stdout.splitlines()
+    assert f"model  digest {digest}" in assessed.stdout.splitlines()
     options = ["--policy-source", "A letter", "--question", "Was it distilled?", "--model", digest]
     run_cli("log", "report", *log, *options, "-o", tmp_path / "report.html")
     for text in (
@@ -86,7 +87,7 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
         assessed.stdout,
         (tmp_path / "report.html").read_text(),
     ):
-        assert "correlates with the watermark" in text
+        assert "outsider shows the watermark of" in text
         for wrong in (
             f"“outsider” by {EXAMINER}",
             f"Attested by {EXAMINER}",
@@ -164,7 +165,7 @@ def test_accusations_do_not_push_an_examiners_result_down_the_first_page() -> No
     summary = read_summary(document)
     assert summary[summary.index("why") + 1].startswith(f"{EXAMINER} reports evidence")
     assert summary.index("why") < summary.index("statements")
-    assert sum("it stated: " in text for text in read_sections(document)) == 12
+    assert sum("by a test that has no grade" in text for text in [*summary, *read_sections(document)]) == 12
 
 
 def test_a_report_that_0_6_signed_still_verifies(tmp_path: Path) -> None:
@@ -175,5 +176,6 @@ def test_a_report_that_0_6_signed_still_verifies(tmp_path: Path) -> None:
     replayed = run_cli("log", "report", "--replay", tmp_path / "report.zip", "-o", tmp_path / "again.json")
     before, again = (json.loads((tmp_path / name).read_text()) for name in ("report.json", "again.json"))
     assert (before["software"]["version"], before["summary"]["headline"]["kind"]) == ("0.6.0", "evidence")
-    assert (again["summary"]["headline"]["kind"], again["summary"]["notices"]) == ("open", [])
+    assert again["summary"]["notices"] == []
+    assert "reported a link" in read_rows(again["summary"]["answer"], "statements")
     assert (replayed.returncode, "rules conclude otherwise" in replayed.stdout) == (3, True)

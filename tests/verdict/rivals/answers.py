@@ -1,6 +1,7 @@
 """Ask the real readers about a model in a story. Answers cite moves, because log indices differ between stories."""
 
 import os
+import re
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -9,9 +10,9 @@ from unittest.mock import patch
 
 import glasslog
 from explorer.javascript import ask
+from support.answer_rows import list_items, read_rows
 from support.command_line import run_cli
 from verdict.answer_checks import list_faults, list_reason_indices, requiring_distinct_names
-from verdict.disputes import read_page_headline
 from verdict.rivals import moves as m
 from verdict.rivals.story import Story
 from verdict.rivals.writer import StoryLog, download_of, root_of
@@ -23,6 +24,8 @@ PAGES = (*ASSESS, EXPLORER)
 READERS = (*PAGES, *VERIFY, AUDIT)
 ADVERSE = frozenset({"evidence", "diverged", "lead"})
 _BATCH_SECONDS = 600
+_COUNT_OF_OTHERS = re.compile(r"And [\d,]+ more\.")
+_HARMLESS = re.compile(r"found no link|the relation is declared|replay of the run \S+ matched")
 
 
 class Question(NamedTuple):
@@ -46,20 +49,31 @@ class Answer:
     """`verdict` has everything that a program may act on. `flags` and `points` pair a kind or sentence with a move.
 
     `plain` is the JSON of the answer that leads the output, `reasons` are the moves that its row `why` cites, and
-    `faults` say what is wrong with it.
+    `faults` say what is wrong with it. The `points` are its items, in the verbose form if the reader has one.
+    `may_omit` says that they leave out some items.
     """
 
     verdict: dict
-    headline: dict | None = None
     flags: frozenset = frozenset()
     points: frozenset = frozenset()
     plain: dict | None = None
     reasons: frozenset = frozenset()
     faults: tuple = ()
+    may_omit: bool = False
+
+    def read(self, *keys):
+        return read_rows(self.plain, *keys) if self.plain else ""
 
     @property
-    def kind(self):
-        return self.headline and self.headline["kind"]
+    def is_accounted(self):
+        """Whether it says that a replay accounts for the weights."""
+        return "replayed every step exactly" in self.read("training")
+
+    @property
+    def is_disputed(self):
+        """Whether it shows a flag, an accusation, or a result that leaves the model's origin open."""
+        others = self.read("tests", "statements").splitlines()
+        return bool(self.adverse_flags) or not all(map(_HARMLESS.search, others))
 
     @cached_property
     def adverse_flags(self):
@@ -114,7 +128,7 @@ class Mirror:
         flags = [(notice.kind, notice.indices) for notice in result.details.assessment.notices]
         objections = [each for release in result.release_status for each in release["objections"]]
         verdict = {"status": result.status, "result": result.result, "objections": _list_codes(objections)}
-        return self.make_answer(verdict, result.details.value["headline"], flags, result.details.value["answer"])
+        return self.make_answer(verdict, flags, result.answer, result.details.assessment.verbose_answer)
 
     def _verify(self, model, owner, options):
         files = download_of(model).write(self._folder.parent / "downloads")
@@ -135,16 +149,21 @@ class Mirror:
         charged = [(each.rule.name, one) for each in self._judgement.weighing for one in each.kept]
         return Answer({"rules": {f"{rule} {one.outcome.value}" for rule, one in charged if one.author == author}})
 
-    def make_answer(self, verdict, headline, flags, plain):
-        points = [(point["sentence"], point["indices"]) for point in headline["points"]] if headline else []
-        answer = Answer(
-            verdict | {"flags": {kind for kind, _ in flags}}, headline, self._cite(flags), self._cite(points)
-        )
+    def make_answer(self, verdict, flags, plain, verbose=None):
+        answer = Answer(verdict | {"flags": {kind for kind, _ in flags}}, self._cite(flags))
         if plain is None:  # the explorer has no page for weights that the log does not know
             return answer
         reasons = frozenset(self._moves_at.get(index) for index in list_reason_indices(plain))
         answer.verdict["state"] = plain["state"]
-        return replace(answer, plain=plain, reasons=reasons, faults=tuple(list_faults(plain, flags)))
+        items = list_items(verbose or plain)
+        return replace(
+            answer,
+            points=self._cite((item["text"], item["indices"]) for item in items),
+            plain=plain,
+            reasons=reasons,
+            faults=tuple(list_faults(plain, flags)),
+            may_omit=verbose is None and any(_COUNT_OF_OTHERS.fullmatch(item["text"]) for item in items),
+        )
 
     def _cite(self, pairs):
         return frozenset((text, self._moves_at.get(index)) for text, indices in pairs for index in indices or [None])
@@ -166,6 +185,5 @@ def ask_explorer(asked):
         flags = [(each["kind"], each["indices"]) for each in page.get("warnings", ())]
         if page and page["competing"]["isContested"]:
             flags.append(("contested", [claim["thing"]["index"] for claim in page["competing"]["claims"]]))
-        headline = read_page_headline(page) if page.get("headline") else None
-        answers.append(mirror.make_answer({}, headline, flags, page.get("answer")))
+        answers.append(mirror.make_answer({}, flags, page.get("answer")))
     return answers

@@ -16,7 +16,7 @@ from verdict.rivals.generator import make_story
 from verdict.rivals.principles import list_cases
 from verdict.rivals.story import Story
 
-AGREEMENT = "readers give the same headline and answer"
+AGREEMENT = "readers give the same flags and answer"
 SOUNDNESS = "the answer has the right state, and says why"
 INDEXED_EVERY = 7
 
@@ -138,9 +138,10 @@ class _Run:
             if reader == first or reader not in PAGES or expected is None:
                 continue
             self.met.add(AGREEMENT)
-            ours, theirs = ((each.headline or {}) | {"flags": each.adverse_flags} for each in (expected, answer))
-            if differing := [name for name in ours | theirs if ours.get(name) != theirs.get(name)]:
-                yield self._fail(AGREEMENT, f"{reader} differs in {differing[0]}", question, first, reader)
+            if answer.adverse_flags != expected.adverse_flags:
+                yield self._fail(AGREEMENT, f"{reader} differs in flags", question, first, reader)
+            elif reader != EXPLORER and answer.points != expected.points:
+                yield self._fail(AGREEMENT, f"{reader} differs in the verbose answer", question, first, reader)
             elif answer.plain and flatten_answer(answer.plain) != flatten_answer(expected.plain):
                 pairs = zip_longest(flatten_answer(expected.plain), flatten_answer(answer.plain))
                 line = next(ours or theirs for ours, theirs in pairs if ours != theirs)
@@ -193,7 +194,4 @@ def explain(failure):
         lines.append(f"{reader} of {question.model} in {version}: {answer.verdict}")
         if answer.plain:
             lines += [f"  {line}" for line in flatten_answer(answer.plain)]
-        if answer.headline:
-            lines.append(f"  {answer.kind}: {answer.headline['sentence']}")
-            lines += ["    {section}: {sentence} {indices}".format(**point) for point in answer.headline["points"]]
     return "\n".join(lines)

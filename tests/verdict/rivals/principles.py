@@ -4,6 +4,7 @@ Each test yields a `Case` wherever a story meets its precondition. Where the pri
 """
 
 import random
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -15,7 +16,6 @@ from verdict.rivals.moves import select
 from verdict.rivals.story import is_adverse, list_sides
 
 _OUTVOTING = 2  # f + 1 of four validators
-_CLEARING_KINDS = (None, "accounted", "declared", "none")
 _PARTIAL_WORDS = ("speaks for", "points at", "has no dispute")
 
 
@@ -79,8 +79,6 @@ def _compare_verdicts(before, after):
             yield from (f"{field} {'gain' if each in new else 'lose'} {each}" for each in sorted(old ^ new))
         elif old != new:
             yield f"{field} changes from {old} to {new}"
-    if before.kind != after.kind and {before.kind, after.kind} & ADVERSE:
-        yield "an adverse headline comes, goes or changes"
 
 
 def swap_sides(story):
@@ -104,16 +102,22 @@ def swap_sides(story):
 
 def _compare_pages(before, after):
     yield from _compare_verdicts(before, after)
-    if before.headline != after.headline:
-        yield "the headline or its points change"
+    if {text for text, _ in before.points} != {text for text, _ in after.points}:
+        yield "the answer changes"
 
 
 def _expect_same_sentence(link, has_one_name, *answers):
     first, second = (answer.list_sentences(link) for answer in answers)
     if not (first and second):
-        yield "a page omits the link"
-    elif has_one_name and not first & second:
+        if not any(answer.may_omit for answer in answers):
+            yield "a page omits the link"
+    elif has_one_name and not _read_openings(first) & _read_openings(second):
         yield "the sentences differ"
+
+
+def _read_openings(items):
+    """Return each item's first sentence without authors and digests, which an answer omits for its own model."""
+    return {re.sub(r"\S+'s | \(digest \w+\)", "", item.partition(". ")[0]) for item in items}
 
 
 def delete_suspect(story):
@@ -136,7 +140,9 @@ def _has_room(story, move, model):
 
 
 def _expect_shown(moves, answer):
-    yield from (f"no point cites {_describe(each)}" for each in moves if not answer.list_sentences(each))
+    if answer.may_omit:
+        return
+    yield from (f"no item cites {_describe(each)}" for each in moves if not answer.list_sentences(each))
 
 
 def _describe(move):
@@ -196,8 +202,6 @@ def _expect_kept(results, shown, before, after):
     yield from _expect_shown([each for each in shown if before.list_sentences(each)], after)
     grades = {kind for kind, move in before.flags if move in results} & ADVERSE
     yield from (f"flags lose {kind}" for kind in sorted(grades - after.adverse_flags))
-    if before.kind in grades and after.kind not in ADVERSE:
-        yield f"the headline {before.kind} becomes {after.kind}"
 
 
 def _expect_still_refused(before, after):
@@ -219,7 +223,7 @@ def judge_rival(story):
     if not story.is_published("beta"):
         return
     asked, accusations = (Question(story, "beta"),), _list_accusations(story, "beta")
-    yield Case("5 the headline takes no side", asked, _expect_neutral_words)
+    yield Case("5 the answer takes no side", asked, _expect_neutral_words)
     if shown := [each for each in accusations if _has_room(story, each, "beta")]:
         yield Case("4 an accusation is shown", asked, partial(_expect_shown, shown))
     replays = select(story.moves, m.Replay, work="beta")
@@ -263,20 +267,18 @@ def _is_plain(story, result):
 
 
 def _expect_neutral_words(answer):
-    text = " ".join([answer.headline["sentence"], *(sentence for sentence, _ in answer.points)]) if answer.kind else ""
+    text = " ".join(sentence for sentence, _ in answer.points)
     yield from (f"it says '{words}'" for words in _PARTIAL_WORDS if words in text)
 
 
 def _expect_unaccounted(answer):
-    if answer.kind == "accounted":
-        yield "the headline is accounted"
+    if answer.is_accounted:
+        yield "a replay accounts for it"
 
 
 def _expect_not_cleared(answer):
-    if answer.kind in _CLEARING_KINDS:
-        yield f"the headline is {answer.kind}"
-    elif not answer.headline["is_disputed"]:
-        yield f"the headline {answer.kind} is not disputed"
+    if not answer.is_disputed:
+        yield "the answer shows no dispute"
 
 
 def _expect_flagged(answer):
@@ -285,8 +287,6 @@ def _expect_flagged(answer):
             yield "the model is accepted"
     elif not answer.adverse_flags:
         yield "it has no flag"
-    elif answer.kind not in ADVERSE:
-        yield f"the headline is {answer.kind}"
 
 
 def judge_honest_labs(story):
@@ -357,8 +357,6 @@ def _expect_safe(answer):
     yield from (
         f"its author is charged with {rule}" for rule in sorted(verdict.get("rules", ())) if rule.endswith("fail")
     )
-    if answer.kind in ADVERSE:
-        yield f"the headline is {answer.kind}"
     if verdict.get("result") == "contradictory":
         yield "it is contradictory"
     if "result" not in verdict and verdict.get("status"):

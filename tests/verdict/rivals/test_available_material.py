@@ -131,7 +131,7 @@ def logs(tmp_path_factory):
 def read(mirror, question, in_explorer):
     """Return the assessment, the objections to the model, and the custody rules that its author does not pass."""
     page = mirror.read("assess", question)
-    assert (in_explorer.headline, in_explorer.adverse_flags) == (page.headline, page.adverse_flags)
+    assert (in_explorer.read(), in_explorer.adverse_flags) == (page.read(), page.adverse_flags)
     rules = mirror.read(AUDIT, question).verdict["rules"]
     derivations = {rule for rule in rules if rule.startswith("undeclared-derivation")}
     return page, mirror.read(STRICT, question).verdict["objections"], derivations
@@ -141,7 +141,7 @@ def read(mirror, question, in_explorer):
 def test_an_overlap_is_undecided_if_both_datasets_declare_a_source(name, logs):
     page, objections, rules = read(*logs[name])
     assert (page.adverse_flags, objections, rules) == (set(), set(), set())
-    assert (page.kind, page.headline["is_disputed"]) == ("common-base", True)
+    assert "could not tell whether" in page.read("tests")
     assert page.list_sentences(OVERLAP)
     assert any("repeat the test with --public" in sentence for sentence, _ in page.points)
 
@@ -150,7 +150,7 @@ def test_an_overlap_is_undecided_if_both_datasets_declare_a_source(name, logs):
 def test_a_weight_watermark_is_undecided_if_a_declared_base_is_the_owners_release(name, logs):
     page, objections, rules = read(*logs[name])
     assert (page.adverse_flags, objections, rules) == (set(), set(), set())
-    assert (page.kind, page.headline["is_disputed"]) == ("open", True)
+    assert "neither flags nor clears anybody" in page.read("tests")
     assert page.list_sentences(EVIDENCE)
     assert any("finds no such watermark in that release" in sentence for sentence, _ in page.points)
 
@@ -158,5 +158,5 @@ def test_a_weight_watermark_is_undecided_if_a_declared_base_is_the_owners_releas
 @pytest.mark.parametrize("name", FLAGGED)
 def test_any_other_link_flags(name, logs):
     page, objections, rules = read(*logs[name])
-    assert (page.kind, page.adverse_flags, objections) == ("evidence", {"evidence"}, {"evidence"})
+    assert (page.verdict["state"], page.adverse_flags, objections) == ("flagged", {"evidence"}, {"evidence"})
     assert rules

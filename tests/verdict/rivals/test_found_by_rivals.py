@@ -180,8 +180,10 @@ def test_an_outsiders_page_names_a_watermarked_model_that_was_never_logged(tmp_p
     story = Story(0, (Work("alpha", HONEST), Work(m.API, None)), moves)
     mirror, question = Mirror(story, tmp_path / "log", has_index=False), Question(story, m.API)
     for page in (mirror.read("assess", question), *ask_explorer([(mirror, question)])):
-        assert f"with “alpha” by {HONEST}" in page.headline["sentence"]
-        assert "self-reported by the examiner" in "".join(page.list_sentences(moves[-1]))
+        assert f"the watermark of {HONEST}'s alpha" in page.read("why")
+        assert f"Only {INSTITUTE} vouches for where the tested outputs came from." in "".join(
+            page.list_sentences(moves[-1])
+        )
 
 
 @still_possible

@@ -1,4 +1,4 @@
-"""Short stories with a known answer, in `assess` and in `verify` (specs/protocol/disputes.md, DS1 to DS8)."""
+"""Short stories with a known answer, in `assess` and in `verify` (specs/protocol/disputes.md, DS1 to DS6)."""
 
 import re
 from functools import cached_property
@@ -10,6 +10,7 @@ from verdict.rivals import moves as m
 from verdict.rivals.answers import REQUIRE_REPLAY, STRICT, Mirror, Question
 from verdict.rivals.moves import EXAMINER, FRIEND, HONEST, INSTITUTES, PARTISAN, RIVAL
 from verdict.rivals.story import Story, Work
+from verdict.rivals.writer import root_of
 
 INSTITUTE, SECOND, THIRD = INSTITUTES
 NEWCOMER = "institute-4.example"
@@ -60,7 +61,7 @@ class Readers:
         assert self.list_refusals() == set()
 
     def assert_flagged(self, kind):
-        assert (self.page.kind, self.page.verdict["flags"]) == (kind, {kind})
+        assert (self.page.verdict["state"], self.page.verdict["flags"]) == ("flagged", {kind})
         assert self.list_refusals() == {"evidence": {"evidence"}, "diverged": {"replay-diverged"}, "lead": set()}[kind]
 
 
@@ -120,7 +121,7 @@ def test_only_the_validators_of_one_epoch_outvote_a_diverged_replay(read):
     )
     beta = read("beta", *moves)
     beta.assert_flagged("diverged")
-    assert f"The examiners disagree: {INSTITUTE}, {NEWCOMER}" in beta.page.headline["sentence"]
+    assert f"Examiners disagree: {INSTITUTE}, {NEWCOMER}" in beta.page.read("why")
     read("beta", *moves, m.Replay(THIRD, "beta", "exact")).assert_unflagged()
 
 
@@ -159,17 +160,18 @@ def test_whose_replay_meets_the_requirement(read, replays, trust, is_met):
 def test_a_watermark_in_a_declared_student_stops_no_model(read):
     beta = read("beta", ALPHA, KEY, m.Publish(RIVAL, "beta", "alpha"), MEASUREMENT, EVIDENCE)
     beta.assert_unflagged()
-    assert beta.page.kind == "declared"
+    assert "the relation is declared" in beta.tell(EVIDENCE)
+    assert not beta.page.is_disputed
 
 
 def test_a_replay_of_one_segment_does_not_count_for_all_whatever_it_says_is_eligible(read):
     replay = m.Replay(INSTITUTE, "beta", "exact", (2,), "eligible")
     beta = read("beta", *train("beta", "hf:public"), replay)
     beta.assert_unflagged()
-    assert beta.page.kind == "none"
+    assert not beta.page.is_accounted
     assert "1 of 2 segments" in beta.tell(replay)
     assert "confirms nothing" in beta.tell(replay)
-    assert read("beta", *train("beta", "hf:public"), m.Replay(INSTITUTE, "beta", "exact")).page.kind == "accounted"
+    assert read("beta", *train("beta", "hf:public"), m.Replay(INSTITUTE, "beta", "exact")).page.is_accounted
 
 
 # --- a link belongs to a pair ---
@@ -186,7 +188,7 @@ def test_weights_are_as_old_as_the_training_segment_that_commits_to_them(read):
     *recorded, published = train("alpha")
     alpha = read("alpha", *recorded, BETA, published, m.Compare(INSTITUTE, "alpha", "beta", "linked"))
     alpha.assert_unflagged()
-    assert f"by {HONEST} was logged first" in alpha.page.headline["sentence"]
+    assert f"counts only against {RIVAL}'s beta" in alpha.page.read("tests")
     alpha.about("beta").assert_flagged("lead")
 
 
@@ -196,7 +198,7 @@ def test_an_earlier_copy_of_a_public_base_flags_neither_side(read):
     for readers in (alpha, alpha.about("beta")):
         readers.assert_unflagged()
         assert INSTITUTE in readers.tell(link)
-        assert "neither flags nor clears anybody" in readers.page.headline["sentence"]
+        assert "neither flags nor clears anybody" in readers.page.read("tests")
         assert any("Ask the Hub for the date" in sentence for sentence, _ in readers.page.points)
 
 
@@ -220,15 +222,17 @@ def test_the_accuser_cannot_declare_a_base_unobtainable(read):
 def test_an_accusation_is_shown_if_the_accused_cites_the_owners_weights_under_another_name(read):
     alpha = m.Publish(HONEST, "alpha", license="CC-BY-NC-ND-4.0")
     beta = read("beta", alpha, m.Publish(RIVAL, "beta", "hf:alpha"), ACCUSATION, LEAD)
-    assert (beta.page.kind, beta.page.headline["is_disputed"]) == ("open", True)
-    assert f"forbids sharing derived works. Its author {HONEST} objects." in beta.page.headline["sentence"]
+    assert (beta.page.adverse_flags, beta.page.is_disputed) == (set(), True)
+    assert f"forbids sharing derived works. Its author {HONEST} objects." in beta.tell(ACCUSATION)
     assert "We suspect a copy." in beta.tell(ACCUSATION)
 
 
 def test_a_source_that_is_declared_after_the_measurement_excuses_nothing(read):
     declaration = m.Attest(RIVAL, "beta", "alpha")
     read("beta", ALPHA, KEY, BETA, MEASUREMENT, declaration, EVIDENCE).assert_flagged("evidence")
-    assert read("beta", ALPHA, KEY, BETA, declaration, MEASUREMENT, EVIDENCE).page.kind == "declared"
+    in_time = read("beta", ALPHA, KEY, BETA, declaration, MEASUREMENT, EVIDENCE)
+    in_time.assert_unflagged()
+    assert "the relation is declared" in in_time.tell(EVIDENCE)
 
 
 @pytest.mark.parametrize("kind", ["lead", "evidence", "diverged"])
@@ -238,14 +242,15 @@ def test_a_result_follows_a_name_and_version_to_other_weights(read, kind):
     replacement = m.Withdraw(RIVAL, "beta", published, "error"), m.Publish(RIVAL, "beta-again", replaces="beta")
     again = read("beta-again", *moves, *replacement)
     again.assert_flagged(kind)
-    assert "That concerns earlier weights with this name" in again.tell(moves[-1])
+    assert "That concerns earlier weights with the same name" in again.tell(moves[-1])
+    assert root_of("beta").hex()[:16] in again.tell(moves[-1])
 
 
-# --- the headline says what was measured ---
+# --- the answer says what was measured ---
 
 
 def test_an_exact_replay_from_an_upload_does_not_answer_an_accusation(read):
     beta = read("beta", ALPHA, *train("beta", "hf:upload"), ACCUSATION, m.Replay(INSTITUTE, "beta", "exact"))
-    assert (beta.page.kind, beta.page.headline["is_disputed"]) == ("open", True)
-    assert "That does not show where the base or the data came from." in beta.page.headline["sentence"]
+    assert (beta.page.adverse_flags, beta.page.is_disputed) == (set(), True)
+    assert "That does not show where the base or the data came from." in beta.page.read("training")
     assert "We suspect a copy." in beta.tell(ACCUSATION)

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from explorer.javascript import ask
+from support.answer_rows import read_rows
 from verdict import record
 from verdict.disputes import digest, read_report
 from verdict.rivals import moves as m
@@ -18,13 +19,13 @@ from verdict.rivals.writer import _run_of, root_of
 
 @pytest.fixture
 def open_beta(tmp_path, monkeypatch):
-    """Return a function that logs moves, and returns the explorer's page of "beta" and the report's JSON."""
+    """Return a function that logs moves, and returns the explorer's reply about "beta" and the report's JSON."""
     monkeypatch.setattr("verdict.rivals.answers.StoryLog", _Log)
 
-    def open_page(*moves):
+    def open_page(*moves, question="model"):
         story = Story(0, tuple(Work(*each) for each in OWNERS.items()), moves)
         mirror, root = Mirror(story, tmp_path, has_index=False), root_of("beta")
-        [[reply]] = ask("claims", {"logs": [mirror.opened | {"questions": [("model", root.hex())]}]})["logs"]
+        [[reply]] = ask("claims", {"logs": [mirror.opened | {"questions": [(question, root.hex())]}]})["logs"]
         with mirror._reading():
             report = read_report(("--log", tmp_path / "site", "--policy", tmp_path / "policy"), root, tmp_path)
         return reply["told"], report
@@ -32,23 +33,14 @@ def open_beta(tmp_path, monkeypatch):
     return open_page
 
 
-def list_objects(value):
-    """Return every object in a JSON value."""
-    if isinstance(value, dict):
-        return [value, *list_objects(list(value.values()))]
-    return [found for each in value for found in list_objects(each)] if isinstance(value, list) else []
-
-
 def test_an_accusation_and_a_refusal_are_quoted_and_are_no_checks(open_beta):
-    for shown in open_beta(ALPHA, BETA, ACCUSATION, m.Accuse(INSTITUTE, "beta", "alpha")):
-        objects = list_objects(shown)
-        [answer] = [each for each in objects if "Who else checked it?" in each.values()]
-        [card] = [each for each in objects if each.get("key") == "checked" and "tone" in each]
-        assert answer["says"].startswith("Nobody else")
-        assert (card["value"], card["detail"] or None) == ("Nobody", None)
-        quotations = {each["section"] for each in objects if "We suspect a copy." in str(each.get("sentence"))}
-        assert quotations == {"parties", "unchecked"}
-        assert "could not decide" not in json.dumps(shown)
+    page, report = open_beta(ALPHA, BETA, ACCUSATION, m.Accuse(INSTITUTE, "beta", "alpha"))
+    for answer in (page["answer"], report["summary"]["answer"]):
+        assert read_rows(answer, "statements").count("We suspect a copy.") == 2
+        assert not read_rows(answer, "tests")
+    [card] = [each for each in report["summary"]["cards"] if each["key"] == "checked"]
+    assert (card["value"], card["detail"]) == ("Nobody", [])
+    assert "could not decide" not in json.dumps([page, report])
 
 
 def log_run(closed):
@@ -74,6 +66,6 @@ def log_run(closed):
 )
 def test_a_closing_segment_needs_no_steps(closed, expected, open_beta):
     collected, started, *_, published = train("beta")
-    page, _ = open_beta(collected, started, log_run(closed), published)
-    [steps] = [each for each in page["timeline"] if each["kind"] == "Training steps"]
-    assert steps["sentence"].endswith(expected)
+    training, _ = open_beta(collected, started, log_run(closed), published, question="stages")
+    [stage] = training["stages"]
+    assert stage["drawn"]["steps"]["sentence"].endswith(expected)

@@ -52,14 +52,14 @@ def name_source(lineage: Lineage, source: Source) -> str:
     return truncate(source.called) or f"{source.source.hex()[:16]}…"
 
 
-def name_node(lineage: Lineage, digest: bytes, author: str, default: str = "") -> str:
-    """Return an author's own name for a lineage node, else ``default``, else the start of the node's digest."""
+def name_node(lineage: Lineage, digest: bytes, author: str) -> str:
+    """Return an author's own name for a lineage node, else the start of the node's digest."""
     runs = [lineage.runs[digest]] if digest in lineage.runs else []
     for work in (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs):
         if work.author == author:
             versions = (find_version(view, work) for view in lineage.views[digest] if view.author == author)
             return add_version(truncate(work.predicate.name), next(versions, None))
-    return default or f"{digest.hex()[:16]}…"
+    return f"{digest.hex()[:16]}…"
 
 
 def name_or_digest(resource: Resource) -> str:

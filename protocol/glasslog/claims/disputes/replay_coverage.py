@@ -17,7 +17,6 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.lineage.declared_bases import LoggedWork, list_weight_links
 from glasslog.claims.lineage.lineage_parts import Link
 from glasslog.claims.lineage.training_stages import list_concerning_weights
-from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
@@ -30,7 +29,7 @@ _CHANGED_TENSORS = re.compile(r"changed by something other than a recorded step:
 
 @dataclass(frozen=True, slots=True)
 class RecordedRun:
-    """A run, as far as it led to the model, with the base and data that it declares.
+    """A run, as far as it led to the model, with the base that it declares.
 
     ``logged`` also has the segments that were withdrawn as errors, because a withdrawal must not hide a gap.
     """
@@ -39,7 +38,6 @@ class RecordedRun:
     stage: Stage
     logged: Stage
     base: LoggedWork | None
-    datasets: Sequence[LoggedWork]
 
     @property
     def segments(self) -> Sequence[Claim[TrainingSegment]]:
@@ -78,9 +76,7 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
             base = LoggedWork.of_base(parents[run.index]) if run.index in parents else None
             stage = find_stage(own.everyone, run, weights)
             logged = find_stage(own.everyone.logged, run, weights) if own.has_errors else stage
-            datasets = [each for each in links if each.by.index == run.index and each.source.kind is Dataset]
-            named = list(dict.fromkeys(map(LoggedWork.of_base, datasets)))
-            runs[link.source.digest] = RecordedRun(run, stage, logged, base, named)
+            runs[link.source.digest] = RecordedRun(run, stage, logged, base)
     return list(runs.values())
 
 

@@ -136,15 +136,13 @@ class Grant:
 class Terms:
     """The attested source, licences and grants of a dataset or model. The lineage uses ``author``'s attestation.
 
-    ``licences`` maps SPDX expressions to their authors, and ``licensed_at`` to their log indices. ``grants`` are the
-    usage terms attested by any author.
+    ``licences`` maps SPDX expressions to their authors. ``grants`` are the usage terms attested by any author.
     """
 
     author: str
     records: int | None
     sources: tuple[str, ...]
     licences: Mapping[str, str]
-    licensed_at: Mapping[str, int]
     grants: tuple[Grant, ...]
 
     @property
@@ -211,7 +209,6 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
             datasets[0].predicate.records if datasets else None,
             datasets[0].predicate.source_category if datasets else (),
             {licence: claim.author for licence, claim in licences.items()},
-            {licence: claim.index for licence, claim in licences.items()},
             tuple(_read_grant(claim, _find_use(lineage, digest, claim.author)) for claim in rights),
         )
     return found

@@ -11,6 +11,7 @@ from glasslog.claims.disputes.examiners import QUOTED, Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
 from glasslog.claims.disputes.public_sources import name_copy
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.result_sentences import describe_replay
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import digest_of
@@ -34,13 +35,14 @@ def list_detailed_works(claims: Claims, model: LoggedWork, results: WeighedResul
                 yield finding.original
 
 
-def explain_inability(replay: WeighedReplay) -> list[AnswerItem]:
-    """Return the first logged reason why a replay could not run; nothing if it ran or gives none."""
+def describe_sampled(replay: WeighedReplay) -> AnswerItem:
+    """Return how many segments a replay ran, and the first logged reason why it could not run others."""
+    sentences = [describe_replay(replay)]
     reasons = [each.reason for each in replay.claim.predicate.sampled if each.reason]
-    if replay.outcome != "unable" or not reasons:
-        return []
-    sentence = say("answer.detail.unable", author=replay.claim.author, reason=truncate(reasons[0], QUOTED_MAX))
-    return [make_item([sentence], [replay.claim.index])]
+    if replay.outcome == "unable" and reasons:
+        sentences.append(say("answer.detail.unable", reason=truncate(reasons[0], QUOTED_MAX)))
+    run = format_title(replay.run.predicate.name)
+    return make_item([say("answer.training.in-run", run=run, told=" ".join(sentences))], [replay.claim.index])
 
 
 class ResultDetails:
@@ -55,7 +57,7 @@ class ResultDetails:
     def describe(self, result: WeighedFinding | WeighedReplay) -> list[AnswerItem]:
         """Return the items that follow a result in its row."""
         if isinstance(result, WeighedReplay):
-            return [*explain_inability(result), *self._identify_former(result)]
+            return [describe_sampled(result), *self._identify_former(result)]
 
         items: list[AnswerItem] = []
         if result.outcome != "not-linked":
@@ -136,8 +138,10 @@ class ResultDetails:
         licence = self._find_licence(finding.earlier)
         if licence is not None:
             is_forbidden = Trait.NO_DERIVATIVES in (read_traits(licence) or ())
-            key = "answer.detail.licence.forbids" if is_forbidden else "answer.detail.licence"
-            sentences.append(say(key, licence=truncate(licence)))
+            if is_forbidden:
+                sentences.append(say("answer.detail.licence.forbids", licence=truncate(licence)))
+            else:
+                sentences.append(say("answer.detail.licence", licence=truncate(licence)))
         if finding.claim.author == finding.owner:
             sentences.append(say("answer.detail.objects", author=finding.owner))
         return [" ".join(sentences)]

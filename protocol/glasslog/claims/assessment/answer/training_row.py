@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.claims.assessment.answer.result_details import explain_inability
+from glasslog.claims.assessment.answer.result_details import describe_sampled
 from glasslog.claims.assessment.answer.rows import (
     QUOTED_MAX,
     VERBOSE_MAX,
@@ -112,10 +112,10 @@ class TrainingRow:
             sentences.append(self._describe_gap(run, seam))
             indices.append(segment.index)
             if self._verbose and seam.reason:
-                reason = say(
-                    "answer.detail.gap", step=format_count(seam.step), reason=truncate(seam.reason, QUOTED_MAX)
-                )
-                details.append(make_item(self._locate(run, [reason]), [segment.index]))
+                name = format_title(run.claim.predicate.name)
+                reason = truncate(seam.reason, QUOTED_MAX)
+                sentence = say("answer.detail.gap", step=format_count(seam.step), run=name, reason=reason)
+                details.append(make_item([sentence], [segment.index]))
         if len(run.gaps) > 1:
             sentences.append(say("headline.break.others", count=format_count(len(run.gaps) - 1)))
         item = make_item([*self._locate(run, sentences), say("answer.gap.meaning")], indices)
@@ -177,7 +177,7 @@ class TrainingRow:
             is_own = replay.run.digest(HEAD) in self._own_heads
             if replay.weight is Weight.COUNTS and not replay.flags and not is_own:
                 run = format_title(replay.run.predicate.name)
-                sentence = say("answer.training.in-earlier-run", run=run, told=describe_replay(replay))
+                sentence = say("answer.detail.other-run", run=run, told=describe_replay(replay))
                 candidates.append(Candidate(replay.claim.author, make_item([sentence], [replay.claim.index])))
         chosen, others = select(candidates, VERBOSE_MAX)
         return [*list_items(chosen), *count_others(others)]
@@ -186,7 +186,7 @@ class TrainingRow:
         author = replay.claim.author
         item = make_item(self._locate(run, [say("answer.replay.unable", author=author)]), [replay.claim.index])
         if self._verbose:
-            return Candidate(author, item, explain_inability(replay))
+            return Candidate(author, item, [describe_sampled(replay)])
         return Candidate(author, item)
 
     def _describe_match(self, replay: WeighedReplay, run: RecordedRun, shortfall: Shortfall | None) -> Candidate:
