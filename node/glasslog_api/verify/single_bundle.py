@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.errors import ProofError, UndecidedError
 from glasslog.trust.policy import select_validators
-from glasslog_host.errors import refuse
+from glasslog_api.verify.bundle_subjects import FindName, describe_subject
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.trust_files import load_policy
 from glasslog_reader.witnessing.witnessed_bundles import load_policy_for_bundles
 
@@ -17,7 +19,14 @@ if TYPE_CHECKING:
     from glasslog_reader.searching.log_entry import Entry
 
 
-def verify_single_bundle(data: bytes, policy: Path, log: str | None, max_age: float | None = None) -> Verified:
+class CheckedBundle(NamedTuple):
+    """What a bundle proves, and in words what its attestation is about; None if the entry is not a public one."""
+
+    verified: Verified
+    about: str | None
+
+
+def verify_single_bundle(data: bytes, policy: Path, log: str | None, max_age: float | None = None) -> CheckedBundle:
     """Verify a bundle. If the trust policy requires witnesses, its entry must be in the witnessed part of ``log``.
 
     Raises:
@@ -34,14 +43,22 @@ def verify_single_bundle(data: bytes, policy: Path, log: str | None, max_age: fl
             raise
         verified = verify_bundle(data, load_policy_for_bundles(policy, log, [data]))
     if log is not None:
-        _check_in_log(verified, log, policy, max_age, is_witnessed=trusted.has_witnesses)
-    elif trusted.has_witnesses:
+        return _check_in_log(verified, log, policy, max_age, is_witnessed=trusted.has_witnesses)
+    if trusted.has_witnesses:
         fact = "the validators signed this bundle, but only the log shows whether your policy's witnesses did"
         raise UndecidedError("WITNESS-11", fact, "add --log with the log's address or a mirror")
-    return verified
+    return _describe(verified, None)
 
 
-def _check_in_log(verified: Verified, log: str, policy: Path, max_age: float | None, *, is_witnessed: bool) -> None:
+def _describe(verified: Verified, find_name: FindName | None) -> CheckedBundle:
+    if verified.statement is None:
+        return CheckedBundle(verified, None)
+    return CheckedBundle(verified, describe_subject(verified.statement, find_name))
+
+
+def _check_in_log(
+    verified: Verified, log: str, policy: Path, max_age: float | None, *, is_witnessed: bool
+) -> CheckedBundle:
     """Check that a recent copy of the log has the entry, and that its author still stands by it."""
     # These are slow to import, and an offline check needs none of them.
     from glasslog_api.verify.rules.checkpoint_age import find_age_problem
@@ -65,6 +82,32 @@ def _check_in_log(verified: Verified, log: str, policy: Path, max_age: float | N
             _check_standing(view.signed, entry)  # a withdrawal counts before any witness has cosigned it (N10)
         if not is_current(lookup) and (problem := find_age_problem(lookup.time_ms, max_age)) is not None:
             refuse("LOOKUP-04", problem.fact, problem.next_step)
+        return _describe(verified, None if entry is None else partial(_find_name, lookup, entry))
+
+
+def _find_name(lookup: Lookup, entry: Entry, digest: bytes, is_own: bool) -> str | None:
+    """Return the kind and name of the first work with this ID or content, as ``FindName``."""
+    from glasslog.claims.verdict.objections import describe_work
+    from glasslog.predicates.dataset import Dataset
+    from glasslog.predicates.model import Model
+    from glasslog.predicates.pin import Pin
+    from glasslog.predicates.release import Release
+    from glasslog.predicates.training import TrainingRun
+    from glasslog_reader.verdict_claims import VerdictStore
+
+    kinds = (Model, Release, Pin, Dataset, TrainingRun)
+    try:
+        found = lookup.find([digest], types=kinds, author=entry.author_key, subjects_only=True)
+        if not found and not is_own:
+            found = lookup.find_by_members([digest], [Model, Dataset])
+        named = next((each for each in found if digest in (*each.ids, *each.content_digests)), None)
+        if named is None:
+            return None
+        claims = VerdictStore(lookup, [named], named.author_key).claims.everyone.trusting([named.author])
+        work = claims.logged.at(named.index)
+        return None if work is None else f"{describe_work(claims, work)} (log index {named.index})"
+    except OperatingError:
+        return None  # The verdict does not depend on a name, so a search that reaches a limit must not fail it.
 
 
 def _check_credit(verified: Verified, entry: Entry) -> None:

@@ -538,11 +538,10 @@ def _verify_bundle(given: _ProofInput) -> Outcome:
     from glasslog_api.verify.single_bundle import verify_single_bundle
     from glasslog_cli.verify.bundle_output import bundle_to_json, describe_bundle
 
-    verified = verify_single_bundle(given.data, given.trusted, given.log, given.max_age)
+    verified, about = verify_single_bundle(given.data, given.trusted, given.log, given.max_age)
     is_checked = given.log is not None
-    return bundle_to_json(verified, revocation_checked=is_checked), describe_bundle(
-        verified, revocation_checked=is_checked
-    )
+    lines = describe_bundle(verified, about, revocation_checked=is_checked)
+    return bundle_to_json(verified, revocation_checked=is_checked), lines
 
 
 def _starts_with_label(name: bytes) -> re.Pattern[bytes]:

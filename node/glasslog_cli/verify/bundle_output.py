@@ -73,34 +73,23 @@ def _plain(value: Value) -> object:
     return value
 
 
-def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> list[str]:
-    """Return a verified bundle as lines of text."""
+def describe_bundle(verified: Verified, about: str | None, *, revocation_checked: bool = False) -> list[str]:
+    """Return a verified bundle as lines of text. They number the entry only by its log index, as the explorer does."""
     names = ", ".join(f"{signer.name} ({name_jurisdiction(signer.jurisdiction)})" for signer in verified.finalized_by)
     counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
-    counted = "the log's only validator" if verified.validators == 1 else counted
-    place = name_jurisdiction(verified.author_jurisdiction)
-    author = f"{verified.author} ({place}), entry {verified.number}, block {verified.block}"
-    by_author, by_validators = format_timestamp(verified.author_time), format_timestamp(1000 * verified.no_later_than)
+    if verified.validators == 1:
+        counted = "the log's only validator"
+    by_author = format_timestamp(verified.author_time)
+    by_validators = format_timestamp(1000 * verified.no_later_than)
     bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
-    about, clock = [f"  author        {author}"], "the author's own"
-    if (credit := verified.credit) is not None:
-        clock, about = (
-            "the sponsor's",
-            [
-                f"  author        {credit.name}, a publisher and not a member of the network",
-                f"  ID            {credit.publisher.hex()}",
-                f"  sponsor       {credit.name.partition('@')[2]}, entry {verified.number}, block {verified.block}",
-                f"  key           {REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED}",
-            ],
-        )
-    elif verified.statement is not None and verified.statement["predicateType"] == ENVELOPE_TYPE:
-        about.append(
-            "  envelope      this bundle shows only that the author relayed it, not that a publisher signed it"
-        )
-    lines = [
-        "VERIFIED",
-        *about,
-        *([] if verified.date is None else [f"  date          {verified.date}"]),
+    clock = "the author's own" if verified.credit is None else "the sponsor's"
+
+    lines = ["VERIFIED", *_describe_author(verified, revocation_checked=revocation_checked)]
+    if about is not None:
+        lines.append(f"  about         {about}")
+    if verified.date is not None:
+        lines.append(f"  date          {verified.date}")
+    lines += [
         f"  attested      {bound}at {by_author} by {clock} clock",
         f"  log           {verified.origin}, log index {verified.index} at size {verified.size}",
         f"  finalized by  {names}: {counted}",
@@ -111,3 +100,19 @@ def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> 
     if verified.field is not None:
         lines.append(f"  field         {verified.field[0]} = {_plain(verified.field[1])}")
     return [*lines, verified.sentence(by_validators, revocation_checked=revocation_checked)]
+
+
+def _describe_author(verified: Verified, *, revocation_checked: bool) -> list[str]:
+    if (credit := verified.credit) is not None:
+        return [
+            f"  author        {credit.name}, a publisher and not a member of the network",
+            f"  ID            {credit.publisher.hex()}",
+            f"  sponsor       {credit.name.partition('@')[2]}",
+            f"  key           {REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED}",
+        ]
+    lines = [f"  author        {verified.author} ({name_jurisdiction(verified.author_jurisdiction)})"]
+    if verified.statement is not None and verified.statement["predicateType"] == ENVELOPE_TYPE:
+        lines.append(
+            "  envelope      this bundle shows only that the author relayed it, not that a publisher signed it"
+        )
+    return lines
