@@ -10,7 +10,7 @@ from hashlib import sha256
 from itertools import pairwise
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from explorer.browser import Reader
 from explorer.sites import write_site
@@ -28,6 +28,7 @@ from glasslog_artifacts.weights.model_digests import measure
 from glasslog_reader.log_view import open_lookup
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, key_of
+from support.command_line import run_cli
 from support.relayed_story import ACME, RelayedStory
 from support.weights_files import make_given, make_raw_safetensors, make_safetensors, torch_zip_of
 from verdict.log_writer import spoil
@@ -71,6 +72,8 @@ FOLDERS: dict[str, dict[str, bytes]] = {
     "unknown": folder_of(11),
     "single": {"single.safetensors": make_safetensors(tensors(12))},
     "pytorch": {"pytorch_model.bin": torch_zip_of(tensors(13)), "config.json": b"{}"},
+    "false-pytorch": {"pytorch_model.bin": torch_zip_of(tensors(23)), "config.json": b"{}"},
+    "pointing": {**folder_of(24), "config.json": b'{"vocab_file": ".git/vocabulary"}'},
     "variants": {**folder_of(14), "model.fp16.safetensors": make_safetensors(tensors(15))},
     "main": {f"{name}.safetensors": make_safetensors(tensors(seed)) for name, seed in (("a", 16), ("b", 17))},
     "shards": {
@@ -118,6 +121,8 @@ def publish(story: Story, name: str, folder: Path) -> bytes:
         model = replace(model, files=())
     elif name == "false-root":
         model = replace(model, content_root=_FALSE_ROOT)
+    elif name == "false-pytorch":
+        model = replace(model, content_root=Commitment(digest={TENSORS: bytes(range(1, 33))}))
     elif name == "derived":
         base = measure(folder.with_name("recalled")).content_root or b""
         model = replace(model, base_model=(Resource(name="recalled", digest={TENSORS: base}),))
@@ -235,6 +240,41 @@ def choose_folder(reader: Reader, folder: Path) -> str:
 
 def read_verdict(reader: Reader) -> str | None:
     return reader.page.evaluate("document.querySelector('[data-verdict]')?.dataset.verdict")
+
+
+def read_word(reader: Reader) -> str:
+    """Return the first word of the page's verdict, as the reader sees it."""
+    return reader.page.locator("[data-word] > h2").inner_text().partition(":")[0]
+
+
+class CommandVerdict(NamedTuple):
+    """What ``glasslog verify`` says. ``name`` is ``NAME@VERSION`` or ``SOURCE@COMMIT``; None if it names none."""
+
+    word: str
+    name: str | None
+    value: dict[str, Any]
+
+
+def run_verify(path: Path, *options: object, policy: Path) -> CommandVerdict:
+    """Run the command. Test logs share an origin and keys, so each policy file gets its own memory of the log."""
+    environment = {"XDG_STATE_HOME": f"{policy}.state"}
+    status, printed, errors = run_cli("verify", path, *options, "--policy", policy, "--json", env=environment)
+    assert printed, errors
+    value = json.loads(printed)
+    name = None
+    if release := value.get("release"):
+        name = f"{release['name']}@{release['version']}"
+    if pin := value.get("pin"):
+        name = f"{pin['source']}@{pin['commit'][:12]}"
+    return CommandVerdict(("VERIFIED", "REFUSED", "UNDETERMINED")[status], name, value)
+
+
+def assert_agrees(reader: Reader, command: CommandVerdict) -> None:
+    """Check that the page has the command's word, and its name for the model."""
+    heading = reader.page.locator("[data-word] > h2").inner_text()
+    assert read_word(reader) == command.word, f"{heading}, but the command says {command.value}"
+    if command.name is not None:
+        assert f"“{command.name}”" in heading
 
 
 def read_table(reader: Reader) -> dict[str, str]:

@@ -2,7 +2,8 @@
 
 Both are held to ``file_check_vectors.json``. A vector names a published folder and what happened to its download.
 It expects the page's ``verdict``, the command's ``reasons``, and from both the ``files`` that are not the same.
-``accepted`` marks a part of a release that the command accepts.
+``accepted`` marks files that the command accepts although some are absent, or although the page cannot.
+``unseen`` marks files that the command refuses for what the page cannot see.
 """
 
 from __future__ import annotations
@@ -20,11 +21,14 @@ from explorer.published_folders import (
     CODE,
     FOLDERS,
     Published,
+    assert_agrees,
     choose_folder,
     make_published,
     publish,
     read_table,
     read_verdict,
+    read_word,
+    run_verify,
     write_files,
     write_large,
 )
@@ -87,13 +91,13 @@ def test_the_command_meets_the_vector(published: Published, tmp_path: Path, name
     except VerificationError as error:
         reasons = error.reasons
     assert sorted({reason.code for reason in reasons}) == case["reasons"]
-    if not case.get("accepted"):
+    if not case.get("accepted") and not case.get("unseen"):
         assert {reason.file: STATES[reason.code] for reason in reasons if reason.file} == case["files"]
         assert (case["verdict"] == "same") == (not reasons)
 
 
 def check(reader: Reader, case: Any, folder: Path) -> None:
-    state = reader.drop(*folder.iterdir()) if "choose" in case else choose_folder(reader, folder)
+    state = reader.drop(*filter(Path.is_file, folder.iterdir())) if "choose" in case else choose_folder(reader, folder)
     assert (state, read_verdict(reader)) == ("checked", case["verdict"])
     assert {name: state for name, state in read_table(reader).items() if state != "Same"} == case["files"]
     if case["verdict"]:
@@ -102,7 +106,14 @@ def check(reader: Reader, case: Any, folder: Path) -> None:
 
 @pytest.mark.parametrize("name", [name for name, case in VECTORS.items() if "log" not in case])
 def test_the_page_meets_the_vector(visitor: Reader, published: Published, tmp_path: Path, name: str) -> None:
-    check(visitor, VECTORS[name], published.download(VECTORS[name], tmp_path))
+    case = VECTORS[name]
+    folder = published.download(case, tmp_path)
+    check(visitor, case, folder)
+    if case.get("unseen") or (case.get("accepted") and case["verdict"] != "same"):
+        assert read_word(visitor) == "UNDETERMINED"
+        return
+    options = ["--publisher", case.get("publisher", LAB), "--log", published.site]
+    assert_agrees(visitor, run_verify(folder / case.get("choose", ""), *options, policy=published.policy))
 
 
 def test_a_copy_that_is_older_than_the_proof_confirms_nothing(reader: Reader, published: Published, tmp_path: Path):
@@ -134,7 +145,7 @@ def test_defect_replaced_config_and_added_code(visitor: Reader, published: Publi
     differences = {"config.json": "Changed", "modeling.py": "Extra", "__init__.py": "Missing"}
     assert list(read_table(visitor).items())[:3] == list(differences.items())
     assert read_table(visitor) == ALL_SAME | differences
-    expect(visitor.page.locator("[data-verdict].flagged h2")).to_contain_text("These files differ from “plain”")
+    expect(visitor.page.locator("[data-verdict].flagged h2")).to_contain_text("These files differ from “plain@1”")
     assert "All 2 tensors of its weights are identical" in visitor.told
     assert "A file of this type can run code." in visitor.told
 
@@ -146,13 +157,6 @@ def test_defect_dragged_folder(reader: Reader, served: Host, published: Publishe
     reader.open(served.address, place)
     assert reader.drag(published.download({"folder": "plain", "write": added | {".git/a": "x"}}, tmp_path)) == "checked"
     assert read_table(reader) == ALL_SAME | dict.fromkeys(added, "Extra")
-
-
-def test_a_folder_of_links_gets_an_explanation(reader: Reader, served: Host, published: Published, tmp_path: Path):
-    (tmp_path / "model.safetensors").symlink_to(published.folders / "plain" / "model.safetensors")
-    reader.open(served.address, "file")
-    assert reader.drag(tmp_path) == "checked"
-    assert "has only symbolic links" in reader.told
 
 
 def test_defect_picture(visitor: Reader, published: Published, tmp_path: Path) -> None:
@@ -178,7 +182,11 @@ def test_defect_353_mb_file(reader: Reader, tmp_path: Path) -> None:
         reader.drop(folder / "model.safetensors")
     (folder / "model.safetensors").unlink()
     seen = reader.page.evaluate("seen")
-    assert (read_verdict(reader), set(seen["jobs"]), seen["reads"]) == ("same", {"help", "computeDigests"}, 0)
+    assert (read_verdict(reader), set(seen["jobs"]), seen["reads"]) == (
+        "same",
+        {"recogniseFiles", "help", "computeDigests"},
+        0,
+    )
     assert any(0 < share < 1 for share in seen["progress"])
 
 
@@ -199,10 +207,10 @@ def test_a_large_file_is_still_found_by_sha256(reader: Reader, tmp_path: Path) -
         expect(reader.page.locator(".file-answer")).to_contain_text("No attestation about these exact weights")
 
 
-def test_what_the_log_has_against_a_model_comes_first(visitor: Reader, published: Published) -> None:
+def test_a_refusal_comes_first_and_its_reason_next(visitor: Reader, published: Published) -> None:
     choose_folder(visitor, published.folders / "withdrawn")
-    first = visitor.page.locator(".file-answer > *").first
-    assert ("flagged" in (first.get_attribute("class") or ""), "safety" in first.inner_text()) == (True, True)
+    verdict, reason = visitor.page.locator(".file-answer > .notice").all_inner_texts()
+    assert (verdict.startswith("REFUSED: "), "safety" in reason) == (True, True)
     assert visitor.page.locator(".notice.checked").count() == 0
 
 

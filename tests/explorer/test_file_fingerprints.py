@@ -286,9 +286,9 @@ def test_the_page_says_what_model_match_says(cases: dict[str, tuple[Case, list[s
         assert "glasslog model match" in found["notes"][-1][1]
         assert found["progress"] == sorted(found["progress"])
         assert found["progress"][-1] == 1
-        roots = {one.index: one.root.hex() for one in case.list_logged()}
+        logged = {one.index for one in case.list_logged()}
         for link in found["links"]:
-            assert link["digest"] == roots[link["indices"][0]]
+            assert link["indices"][0] in logged
             assert (link["sentence"][0] == "fingerprint.linked") == ("fingerprint.lead" in dict(link["more"]))
     assert " indicate a common origin with " in answers["what was learnt alone"]["links"][0]["sentence"][1]
     assert answers["a seed in common"]["links"][0]["indices"] == [0, 1]
@@ -358,7 +358,7 @@ def test_what_was_not_looked_at_leaves_a_link_unsaid(cases: dict[str, tuple[Case
     ]
     answers = ask("files", [question for question, _, _ in asked])
     assert [(name_verdicts(one), name_notes(one)) for one in answers] == [tuple(one[1:]) for one in asked]
-    assert [one["hasMore"] for one in answers] == [False, True, False, False, False]
+    assert [one["isWhole"] for one in answers] == [True, False, False, True, True]
     assert "the oldest 1 of the log's 2 weight fingerprints" in answers[1]["described"][1]
 
 
@@ -406,7 +406,7 @@ def test_what_strangers_log_as_an_imprint_is_counted_and_stops_nobody(tmp_path: 
     changed.append({**said, "subject": [{"name": "no root", "digest": {"sha256": bytes(32)}}]})
     case.said[:0] = [(OTHER, one) for one in changed]
     (found,) = ask("files", [case.question()])
-    assert (name_verdicts(found), found["compared"], found["hasMore"]) == (["linked"], 1, False)
+    assert (name_verdicts(found), found["compared"], found["isWhole"]) == (["linked"], 1, True)
     assert dict(found["notes"])["fingerprint.strange"].startswith(
         f"{len(changed)} more fingerprints use unknown methods"
     )

@@ -14,9 +14,12 @@ import pytest
 from playwright.sync_api import Browser, Locator, expect
 
 from explorer.browser import Host, Reader, host, read
+from explorer.held_jobs import cancel_held, hold
+from explorer.published_folders import folder_of, write_files
 from explorer.sites import tell, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from explorer.text_questions import command
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.encoding.statement import Statement, from_json
 from glasslog.predicates.base import Subject, list_subjects
 from glasslog.predicates.dataset import Dataset
@@ -153,12 +156,12 @@ def test_defect_a_hit_leads_to_the_models_trained_on_the_dataset(reader: Reader,
     open_for(reader, labs, "first")  # the dataset's page links its first attestation, which was not yet answerable
     rows = ask(reader, labs, PARAGRAPHS[0]).locator(".entries > li")
     expect(rows).to_have_count(2)
-    expect(rows.first).to_contain_text("Trained on it")
-    for said in ("tuned", "Made from base", "Withdrawn"):
+    expect(rows.first).to_contain_text("was trained on this dataset")
+    for said in ("tuned", "base", "WITHDRAWN"):
         expect(rows.last).to_contain_text(said)
-    expect(rows.first).not_to_contain_text("Withdrawn")
+    expect(rows.first).not_to_contain_text("WITHDRAWN")
     assert reader.follow("base") == "checked"
-    expect(reader.page.locator("h1")).to_have_text("base")
+    expect(reader.page.locator("h1")).to_contain_text("base")
     open_for(reader, labs, "wire")
     expect(ask(reader, labs, PARAGRAPHS[0])).to_contain_text("None was found in the log.")
 
@@ -186,3 +189,61 @@ def test_the_letter_and_the_verdict_have_no_barriers(browser: Browser, labs: Sit
         open_for(reader, labs, "gazette")
         ask(reader, labs, f"{HEADLINE}\n\n{ARTICLE}", URL)
         assert (find_barriers(reader), reader.page.evaluate(SIDEWAYS)) == ([], 0)
+
+
+def test_a_short_text_is_told_so_before_any_question_is_sent(reader: Reader, labs: Site) -> None:
+    page, short = reader.page, "The ferry was late again."
+    reader.open(labs.served.address, "text")
+    page.locator("#text").fill(short)
+    expect(page.locator(".too-short")).to_contain_text("too short to be found inside a longer one")
+    for text in (ARTICLE, URL, ""):
+        page.locator("#text").fill(text)
+        expect(page.locator(".too-short")).to_have_count(0)
+
+    # The text of a file is known once the question is prepared.
+    open_for(reader, labs, "gazette")
+    (labs.folder / "short.txt").write_text(short)
+    page.locator(".drop input").first.set_input_files(labs.folder / "short.txt")
+    expect(page.locator("main")).to_contain_text("short.txt will be looked up")
+    page.get_by_role("button", name="Prepare the message").click()
+    expect(page.locator(".letter .too-short")).to_contain_text("too short")
+
+
+def test_a_files_kind_decides_its_page_wherever_it_is_dropped(reader: Reader, labs: Site, tmp_path: Path) -> None:
+    page = reader.page
+    open_for(reader, labs, "gazette")
+    ask(reader, labs, ARTICLE)
+    answer = max(labs.folder.glob("answer-*"), key=lambda path: path.stat().st_mtime_ns)
+    files = {"article.md": ARTICLE.encode(), "weights": folder_of(1)["model.safetensors"]}
+    write_files(tmp_path, files | {"proof": make_dated_bundle(labs.story.world.reader(), labs.story.indices["wire"])})
+
+    reader.open(labs.served.address, "record")
+    reader.drag(tmp_path / "article.md")
+    expect(page.locator("main")).to_contain_text("article.md will be looked up")
+    reader.go("file")
+    reader.drop(answer)
+    expect(page.locator("[data-outcome]")).to_have_attribute("data-outcome", "in")
+
+    for zone in (0, 1):
+        for name, heading in (("weights", "REFUSED: No release or pin"), ("proof", "VERIFIED: This proves the entry")):
+            reader.open(labs.served.address, "text")
+            with reader.turning():
+                page.locator(".drop input").nth(zone).set_input_files(tmp_path / name)
+            expect(page.locator("[data-word] > h2")).to_contain_text(heading)
+
+    # An article on the zone for answers is still the text, and the chosen datasets stay chosen.
+    open_for(reader, labs, "gazette")
+    page.locator(".drop input").last.set_input_files(tmp_path / "article.md")
+    expect(page.locator("main")).to_contain_text("article.md will be looked up")
+    expect(page.get_by_role("checkbox")).to_be_checked()
+    reader.follow("Check it as a model's or dataset's file instead", role="button")
+    expect(page.locator("h1")).to_have_text("Check my files")
+
+
+def test_the_work_on_a_text_can_be_cancelled(reader: Reader, labs: Site) -> None:
+    hold(reader, "makeQuestions")
+    open_for(reader, labs, "gazette")
+    reader.page.locator("#text").fill(ARTICLE)
+    reader.page.get_by_role("button", name="Prepare the message").click()
+    cancel_held(reader, "Computing the digests of your text")
+    expect(reader.page.locator(".letter")).to_have_count(0)

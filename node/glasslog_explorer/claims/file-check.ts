@@ -5,9 +5,10 @@
  * that author's releases are compared, so nobody can have altered files accepted by attesting them too.
  */
 
-import { compareFiles, digestManifest, type FileComparison, type LocalFiles } from "../files/compare.ts";
+import { compareFiles, digestManifest, type FileComparison, type FileRow, type LocalFiles } from "../files/compare.ts";
 import type { FileDigest } from "../files/types.ts";
 import type { Finder } from "../search/types.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { attempt, Refusal } from "../verifier/refusal.ts";
@@ -15,22 +16,42 @@ import { readValidators, verifyNote } from "../verifier/validators.ts";
 import { addressOf, artifactOf, asLogged, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, digestOf, filterKinds, flatMapAsync, idsOf, inLogOrder, readClaim, STATEMENT } from "./claim.ts";
+import {
+  type Claim,
+  digestOf,
+  filterKinds,
+  flatMapAsync,
+  idsOf,
+  inLogOrder,
+  readClaim,
+  STATEMENT,
+  weightsOf,
+} from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { checkAge } from "./copy-age.ts";
+import { nameEntry } from "./declared-bases.ts";
 import { compareDigests, findBinding } from "./file-listing.ts";
 import { identify } from "./identify.ts";
 import { listEarlierOfVersion, listReleasesOf } from "./logged-releases.ts";
-import type { Objection } from "./objections.ts";
+import { toFlags, toNotes } from "./objection-text.ts";
+import { isFinal, type Objection } from "./objections.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { listObstacles, readRefusals } from "./release-status.ts";
-import type { Contents } from "./weights-identity.ts";
+import { listObstacles, readRefusals, releaseStatus } from "./release-status.ts";
+import { describeOtherLinks, flagResults } from "./result-flags.ts";
+import { weighResults } from "./result-weighing.ts";
+import { selectCertain } from "./status.ts";
+import { summarizeClaim } from "./summaries.ts";
+import type { Remark, Status } from "./types.ts";
+import { type Contents, hasVariant } from "./weights-identity.ts";
 
 type Work = Claim<"model:v1">;
 type Release = Claim<"release:v1">;
 
 /** Limits: one author's attestations of the same weights that are compared, and the models in a folder that are sought. */
-const [WORKS_MAX, ROOTS_MAX] = [8, 4];
+const WORKS_MAX = 8;
+const ROOTS_MAX = 4;
+/** The most files that are sought by their digests. Each digest costs a separate search. */
+export const SOUGHT_MAX = 16;
 
 /** One author's claim on a model: `digest` is its address (`addressOf`). */
 export interface Target {
@@ -38,21 +59,40 @@ export interface Target {
   author?: string | undefined;
 }
 
-/** specs/reference/explorer.md lists what `glasslog verify` does for each verdict. */
-export type Verdict =
-  "same" | "differs" | "partial" | "weights" | "withdrawn" | "conflict" | "key" | "refused" | "unreleased" | "unsure";
+/** The three results of `glasslog verify`, for its exit statuses 0, 1 and 2. */
+export type Word = "verified" | "refused" | "undetermined";
 
-export interface FileCheck extends FileComparison {
+/** Each verdict, with the word that `glasslog verify` has for it. */
+export const WORDS = {
+  same: "verified",
+  differs: "refused",
+  withdrawn: "refused",
+  conflict: "refused",
+  key: "refused",
+  refused: "refused",
+  unreleased: "refused",
+  partial: "undetermined",
+  weights: "undetermined",
+  unsure: "undetermined",
+} as const satisfies Record<string, Word>;
+export type Verdict = keyof typeof WORDS;
+
+export interface Judgement {
   verdict: Verdict;
+  /** Why there is no verdict, although no file was found to differ. */
+  doubts: Sentence[];
+}
+
+export interface FileCheck extends FileComparison, Judgement {
   thing: ArtifactRef;
   work: Work;
   release: Release | null;
-  /** The entries that cause the release's refusals. */
-  objections: number[];
-  /** The proof has a signed checkpoint of more entries than this copy, which could so hide a withdrawal. */
-  isBehind: boolean;
-  isCut: boolean;
+  /** As for `releaseStatus`. */
+  trustedAs: string | undefined;
 }
+
+/** The warnings and notes of a verdict. */
+export type Remarks = Pick<Status, "warnings" | "notes" | "isCut">;
 
 interface Candidate extends FileComparison {
   work: Work;
@@ -137,28 +177,61 @@ export async function checkFiles(
     const judged = await judgeReleases(claims, log, work, local, toTrustedAs(target.author, work.author));
     candidates.push(...judged.map((one) => ({ ...one, ...comparison })));
   }
-  const [best] = candidates.sort(
+  const countFinal = ({ refusals }: Candidate) => refusals.filter(isFinal).length;
+  candidates.sort(
     (one, other) =>
       countDifferences(one) - countDifferences(other) ||
       Number(!one.release) - Number(!other.release) ||
+      countFinal(one) - countFinal(other) ||
       one.refusals.length - other.refusals.length ||
-      Number(isCited(other.release)) - Number(isCited(one.release)),
+      Number(isCited(other.release)) - Number(isCited(one.release)) ||
+      (other.release?.index ?? 0) - (one.release?.index ?? 0),
   );
-  if (!best) return null;
-  const isBehind = isOlderThanProof(log, local);
-  let verdict = judge(best, local.isFolder);
-  let { refusals } = best;
-  if (verdict === "same" && best.release) {
-    ({ verdict, refusals } = await judgeMatch(claims, log, best.release, toTrustedAs(target.author, best.work.author)));
+
+  // Releases of the same files can differ in their lineage, so a later one is judged if the first is refused for that.
+  let closest: FileCheck | null = null;
+  for (const candidate of candidates) {
+    const { work, release, refusals } = candidate;
+    if (closest && (!release || judgeFiles(candidate, refusals, local) !== "same")) break;
+    const trustedAs = toTrustedAs(target.author, work.author);
+    const judgement = await judge(claims, local, { ...candidate, contents: work, approval: release }, trustedAs);
+    const check = { ...candidate, ...judgement, thing: toArtifactRef(artifactOf(work)), trustedAs };
+    if (check.verdict !== "refused") return check;
+    closest ??= check;
   }
-  return {
-    ...best,
-    verdict: verdict === "same" && isBehind ? "unsure" : weighWithheld(claims, verdict),
-    thing: toArtifactRef(artifactOf(best.work)),
-    objections: [...new Set(refusals.flatMap(({ indices }) => indices))],
-    isBehind,
-    isCut: claims.isCut,
-  };
+  return closest;
+}
+
+/** Return the warnings and notes that `glasslog verify` has for one release, whatever other versions have. */
+export async function describeRemarks(
+  finder: Finder,
+  { work, release, trustedAs }: Pick<FileCheck, "work" | "release" | "trustedAs">,
+): Promise<Remarks> {
+  const claims = new Claims(finder);
+  await claims.cover();
+  const objections = await releaseStatus(claims, finder.log, release ?? work, trustedAs);
+  const weights = weightsOf(work);
+  const results = weights && (await weighResults(claims, await nameEntry(claims, weights, work)));
+  const [flags, tested, notes, links] = await Promise.all([
+    flatMapAsync(objections, (objection) => toFlags(claims, objection, trustedAs)),
+    results ? flagResults(claims, results) : [],
+    flatMapAsync(objections, (objection) => toNotes(claims, objection)),
+    results ? describeOtherLinks(claims, results) : [],
+  ]);
+  const worded = new Set([...tested, ...links].flatMap(({ indices }) => indices));
+  const ofResults = objections.filter(({ code }) => code === "lead" || code === "related-result");
+  const unworded = ofResults.flatMap(({ indices }) => indices).filter((index) => !worded.has(index));
+  const quoted = await flatMapAsync(unworded, (index) => quoteResult(claims, index));
+  return { ...selectCertain(claims, [...flags, ...tested], [...notes, ...links, ...quoted]), isCut: claims.isCut };
+}
+
+/** Quote a test of a source, or a replay, that flags nothing and is only a note of the verdict. */
+async function quoteResult(claims: Claims, index: number): Promise<Remark[]> {
+  const result = await claims.at(index);
+  const sentence = result && summarizeClaim(result);
+  if (!result || !sentence) return [];
+  const quotation = say("site.entry.says", { author: result.author, sentence });
+  return [{ sentence: quotation, meaning: say("site.check.only-note"), indices: [index] }];
 }
 
 /** Return each release of a model attestation, newest first, with its refusals; without any, the attestation's own. */
@@ -206,43 +279,103 @@ export function countDifferences({ rows, weights, isOtherList }: FileComparison)
   return files + Number(weights?.isSame === false);
 }
 
-function judge(candidate: Candidate, isFolder: boolean): Verdict {
-  const verdict = judgeFiles(candidate, candidate.refusals, isFolder);
-  return verdict === "same" && !candidate.release ? "unreleased" : verdict;
+/** A comparison with a pin, or with a model attestation and its release. */
+interface Compared extends FileComparison {
+  contents: Contents;
+  /** The release or the pin; null if the model has no release. */
+  approval: Claim | null;
+  /** As from `listObstacles`. */
+  refusals: readonly Objection[];
 }
 
-/** Return the verdict on a comparison with a release or pin that has these refusals. */
-export function judgeFiles(
+/** Return the verdict on a comparison. For matching files this reads the lineage, which costs many requests. */
+export async function judge(
+  claims: Claims,
+  local: LocalFiles,
+  compared: Compared,
+  trustedAs?: string,
+): Promise<Judgement> {
+  if (isOlderThanProof(claims.log, local)) return { verdict: "unsure", doubts: [say("site.check.behind")] };
+  const verdict = judgeFiles(compared, compared.refusals, local);
+  if (verdict !== "same") return { verdict: weighWithheld(claims, verdict), doubts: [] };
+  if (!compared.approval) {
+    const doubts = listLogDoubts(claims);
+    return { verdict: doubts.length ? "unsure" : "unreleased", doubts };
+  }
+  return judgeApproval(claims, compared.approval, listFileDoubts(compared, local), trustedAs);
+}
+
+/** Return the verdict as far as the files and the refusals of the release or pin itself decide it. */
+function judgeFiles(
   { rows, weights, isOtherList }: FileComparison,
   refusals: readonly Objection[],
-  isFolder: boolean,
+  local: LocalFiles,
 ): Verdict {
   const has = (...states: string[]) => rows?.some(({ state }) => states.includes(state));
   if (has("changed", "extra") || weights?.isSame === false) return "differs";
-  if (isFolder && (has("missing") || isOtherList)) return "differs";
+  if (local.isFolder && (has("missing") || isOtherList)) return "differs";
   if (!rows) return weights ? "weights" : "unsure";
   if (has("unreadable")) return "unsure";
-  if (has("missing")) return has("same") ? "partial" : "unsure";
+  const verdict = judgeRefusals(refusals);
+  if (!has("missing") || isSelfContained(rows, local)) return verdict;
+  if (!has("same")) return "unsure";
+  return verdict === "same" ? "partial" : verdict;
+}
+
+/** Return the verdict on the results of `listObstacles`. */
+export function judgeRefusals(refusals: readonly Objection[]): Verdict {
   const codes = refusals.map(({ code }) => code).filter((code) => code !== "unreadable-withdrawal");
   if (codes.includes("withdrawn")) return "withdrawn";
   if (codes.length) return codes.every((code) => code === "version-conflict") ? "conflict" : "key";
   return refusals.length ? "unsure" : "same";
 }
 
-/**
- * Return the verdict on a release or pin that has the local files, and no obstacle of its own.
- * This reads its lineage, which costs many requests, so it is not done for every candidate.
- */
-export async function judgeMatch(
+/** Return whether the reader chose one weights file that is a model by itself, such as one GGUF quantization. */
+function isSelfContained(rows: readonly FileRow[], { files, model, isFolder }: LocalFiles): boolean {
+  const own = rows.find(({ state }) => state === "same");
+  if (!own || !model || isFolder || files.length > 1) return false;
+  const isShard = /-\d+-of-\d+|consolidated\.\d\d/.test(own.name);
+  const hasCompanion = rows.some(({ name }) => name === `${own.name}.safetensors`);
+  return !isShard && !hasCompanion && /\.(?:safetensors|gguf)$/.test(own.name);
+}
+
+/** Return the verdict on a release or pin that has no obstacle of its own. A refusal counts despite any `doubts`. */
+export async function judgeApproval(
   claims: Claims,
-  log: Log,
-  work: Claim,
+  approval: Claim,
+  doubts: Sentence[],
   trustedAs?: string,
-): Promise<{ verdict: Verdict; refusals: Objection[] }> {
-  const { refusals, isComplete } = await readRefusals(claims, log, work, trustedAs);
-  if (refusals.length) return { verdict: "refused", refusals };
-  const isCertain = isComplete && !claims.isCut && !checkAge(log);
-  return { verdict: isCertain ? "same" : "unsure", refusals };
+): Promise<Judgement> {
+  const { refusals, isComplete } = await readRefusals(claims, claims.log, approval, trustedAs);
+  if (refusals.length) return { verdict: weighWithheld(claims, "refused"), doubts: [] };
+  const all = [...doubts, ...listLogDoubts(claims, !isComplete)];
+  return { verdict: all.length ? "unsure" : "same", doubts: all };
+}
+
+/** Return what `glasslog verify` checks of matching files, and this page cannot. */
+function listFileDoubts({ contents, rows, weights }: Compared, local: LocalFiles): Sentence[] {
+  const { contentRoot, reading } = contents.predicate;
+  const isPart = !!rows?.some(({ state }) => state === "missing");
+  const isVariant = isPart && !!local.model && hasVariant(contents, local.model.root);
+  // The lineage and the withdrawals are about the content root, so it must be that of these files.
+  const isRootKnown = reading === undefined && (contentRoot === undefined || !!weights || isVariant);
+  const respelled = rows?.find(({ isRespelled }) => isRespelled);
+  const doubts = [...(local.doubts ?? [])];
+  if (!isRootKnown) doubts.push(say("site.check.no-root"));
+  if (respelled) doubts.push(say("site.check.doubt.spelling", { name: respelled.name }));
+  return doubts;
+}
+
+/** Return why this copy of the log cannot show that an entry is absent, such as a withdrawal or a release. */
+export function listLogDoubts({ log, isCut }: Pick<Claims, "log" | "isCut">, isIncomplete = false): Sentence[] {
+  // The page does not read the entries that no witness has cosigned, and `glasslog verify` may refuse for one (N10).
+  const count = log.witnessed?.unread ?? 0;
+  const doubts = [
+    checkAge(log),
+    count > 0 && say("site.coverage.unwitnessed", { count }),
+    (isCut || isIncomplete) && say("site.cut"),
+  ];
+  return doubts.filter((doubt) => !!doubt);
 }
 
 /** Return a verdict as far as it holds whatever the withheld entries say: one of them may lift a refusal (WH5). */
@@ -251,8 +384,8 @@ export function weighWithheld(claims: Claims, verdict: Verdict): Verdict {
   return isRefusal && claims.mayLiftFlags ? "unsure" : verdict;
 }
 
-/** A forged checkpoint, or one of another epoch, is ignored. */
-function isOlderThanProof(log: Log, { proof }: LocalFiles): boolean {
+/** Return whether this copy could hide a withdrawal. A forged checkpoint, or one of another epoch, is ignored. */
+export function isOlderThanProof(log: Log, { proof }: LocalFiles): boolean {
   const head = proof && attempt(() => verifyNote(proof.checkpoint, readValidators(log.policy), true));
   return !!head && !(head instanceof Refusal) && head.size > log.size;
 }

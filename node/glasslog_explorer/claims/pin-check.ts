@@ -1,22 +1,21 @@
-/** Compare local files with the pins of their weights or of their largest file (pins.md). */
+/** Compare local files with the pins that they may be a download of (pins.md). */
 
 import { compareFiles, digestManifest, type FileComparison, type LocalFiles } from "../files/compare.ts";
 import type { Finder } from "../search/types.ts";
-import type { Log } from "../verifier/log.ts";
-import { filterKinds } from "./claim.ts";
+import { say } from "../sentences.ts";
+import { filterKinds, hasDigest } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import {
   correctDigests,
   countDifferences,
   digestsOf,
-  judgeFiles,
-  judgeMatch,
+  type Judgement,
+  judge,
   listRoots,
   listSought,
-  type Verdict,
-  weighWithheld,
+  SOUGHT_MAX,
 } from "./file-check.ts";
-import { findPins, type LoggedPin } from "./logged-pins.ts";
+import { findPins, type LoggedPin, listObservations } from "./logged-pins.ts";
 import { listObstacles } from "./release-status.ts";
 import { describePinStatus } from "./status.ts";
 import type { Status } from "./types.ts";
@@ -24,8 +23,7 @@ import type { Status } from "./types.ts";
 /** The most pins that are compared. */
 const PINS_MAX = 16;
 
-export interface PinCheck extends FileComparison {
-  verdict: Verdict;
+export interface PinCheck extends FileComparison, Judgement {
   pin: LoggedPin;
   status: Status;
   /** The other pins that were compared, and whether any of them is refused or differs more from the files. */
@@ -33,40 +31,78 @@ export interface PinCheck extends FileComparison {
   hasRivals: boolean;
 }
 
-/** Return the pins of the local weights, largest file or manifest. Unrelated models share their small files. */
-async function listPinsOfFiles(claims: Claims, local: LocalFiles): Promise<LoggedPin[]> {
+/** Return the pin at a log index; null if that is another entry. */
+export async function findPin(finder: Finder, index: number): Promise<LoggedPin | null> {
+  const claim = index < finder.log.size ? await new Claims(finder).at(index) : null;
+  return filterKinds(claim ? [claim] : [], "pin:v1")[0] ?? null;
+}
+
+/** Return the pins of the local weights, largest file or manifest. */
+export async function findPinsOfWeights(finder: Finder, local: LocalFiles): Promise<LoggedPin[]> {
   const manifest = local.files.length > 1 ? digestManifest(local.files) : null;
   const largest = listSought(local).slice(0, 1).flatMap(digestsOf);
-  const matches = await findPins(claims, [...listRoots(local), ...largest, ...(manifest ? [manifest] : [])]);
+  const matches = await findPins(new Claims(finder), [
+    ...listRoots(local),
+    ...largest,
+    ...(manifest ? [manifest] : []),
+  ]);
   return matches.map(({ pin }) => pin);
 }
 
-/** Compare the files with the pin at `index`, or else with the closest pin of them; null if there is none. */
-export async function checkPins(finder: Finder, log: Log, local: LocalFiles, index?: number): Promise<PinCheck | null> {
+/**
+ * Return the pins that these files may be with damaged weights, the closest first. Unrelated models share some small
+ * files, so a pin must have the name of the largest file, and at least half of its files must be here.
+ */
+export async function findPinsOfOtherFiles(finder: Finder, local: LocalFiles): Promise<LoggedPin[]> {
+  const [largest, ...others] = listSought(local).slice(0, SOUGHT_MAX);
+  const matches = await findPins(new Claims(finder), others.flatMap(digestsOf));
+  const digests = new Map(local.files.map((file) => [file.name, digestsOf(file)]));
+  const measureShare = ({ predicate: { files } }: LoggedPin) => {
+    const same = files.filter((file) => digests.get(file.name)?.some((digest) => hasDigest(file, null, digest)));
+    return same.length / files.length;
+  };
+  return matches
+    .map(({ pin }) => pin)
+    .filter((pin) => pin.predicate.files.some(({ name }) => name === largest?.name) && measureShare(pin) >= 0.5)
+    .sort((pin, other) => measureShare(other) - measureShare(pin));
+}
+
+/** Compare the files with the closest of these pins; null if there is none. */
+export async function checkPins(
+  finder: Finder,
+  local: LocalFiles,
+  pins: readonly LoggedPin[],
+): Promise<PinCheck | null> {
   const claims = new Claims(finder);
   await claims.cover();
-  const requested = index !== undefined && index < log.size ? await claims.at(index) : null;
-  const pins =
-    index === undefined
-      ? await listPinsOfFiles(claims.apart(), local)
-      : filterKinds(requested ? [requested] : [], "pin:v1");
   const candidates = [];
   for (const pin of pins.slice(0, PINS_MAX)) {
     const comparison = await compareFiles(pin.predicate, local);
-    const refusals = await listObstacles(claims, log, pin, correctDigests(pin, local));
+    const refusals = await listObstacles(claims, finder.log, pin, correctDigests(pin, local));
     candidates.push({ ...comparison, pin, refusals });
   }
   const [best, ...rest] = candidates.sort(
     (one, other) => countDifferences(one) - countDifferences(other) || one.refusals.length - other.refusals.length,
   );
   if (!best) return null;
-  const status = await describePinStatus(claims, log, best.pin);
-  const verdict = judgeFiles(best, best.refusals, local.isFolder);
+  const status = await describePinStatus(claims, finder.log, best.pin);
+  const judgement: Judgement = (await hasFilesOfSeveralPins(claims, best.pin, best))
+    ? { verdict: "unsure", doubts: [say("site.check.doubt.several-pins")] }
+    : await judge(claims, local, { ...best, contents: best.pin, approval: best.pin });
   return {
     ...best,
-    verdict: weighWithheld(claims, verdict === "same" ? (await judgeMatch(claims, log, best.pin)).verdict : verdict),
+    ...judgement,
     status,
     others: rest.map(({ pin }) => pin),
     hasRivals: rest.some((other) => other.refusals.length > 0 || countDifferences(other) > countDifferences(best)),
   };
+}
+
+/** Return whether the only differences are files that the pinner pinned separately. The command verifies each part. */
+async function hasFilesOfSeveralPins(claims: Claims, pin: LoggedPin, { rows }: FileComparison): Promise<boolean> {
+  const differences = rows?.filter(({ state }) => state !== "same") ?? [];
+  if (!differences.length || differences.some(({ state }) => state !== "extra")) return false;
+  const own = (await listObservations(claims.apart(), pin)).filter(({ author }) => author === pin.author);
+  const pinned = new Set(own.flatMap(({ predicate }) => predicate.files.map(({ name }) => name)));
+  return differences.every(({ name }) => pinned.has(name));
 }

@@ -62,18 +62,18 @@ export async function checkProof(finder: Finder, input: ProofInput, verify: Veri
   if (input.kind === "other") return undetermined(say("site.proof.check.other"));
   if (input.kind === "receipts" && !input.companion) return undetermined(say("site.proof.check.keys"));
 
-  // 1. A tlog-proof lacks its leaf, so by default the log supplies it.
+  // 1. Verify the proof. A tlog-proof lacks its leaf, so by default the log supplies it.
   let companion = input.companion;
   const tlogProof = input.kind === "tlog-proof" && !companion ? attempt(() => readTlogProof(input.data)) : null;
   if (tlogProof && !(tlogProof instanceof Refusal)) {
-    if (tlogProof.index >= log.size) return undetermined(say("site.check.behind"));
+    if (tlogProof.index >= log.size) return judgeBeyond(log, tlogProof.note, verify);
     if (await log.withheld(tlogProof.index)) return undetermined(say("site.cause.withheld"));
     companion = await log.leaf(tlogProof.index);
   }
   const proved = await verifyInAnyEpoch(log, { ...input, companion: companion ?? new Uint8Array() }, verify);
   if ("reason" in proved) return describeFault(input.kind, proved);
 
-  // 2.
+  // 2. Compare with this copy of the log.
   if (proved.size > log.size) return undetermined(say("site.check.behind"));
   if (proved.note) await log.checkExtends(proved.note);
   if (!proved.entry)
@@ -87,7 +87,7 @@ export async function checkProof(finder: Finder, input: ProofInput, verify: Veri
     return describeFault(input.kind, { reason: entry.rejection.reason, message: entry.rejection.message });
   }
 
-  // 3.
+  // 3. Ask what the log has against the entry.
   const check =
     input.kind === "model-proof" ? await judgeRelease(finder, entry, proved) : await judgeEntry(finder, entry, index);
   return { ...check, ...(entry && { entry }) };
@@ -99,6 +99,13 @@ function undetermined(why: Sentence): ProofCheck {
 
 function refused(why: Sentence): ProofCheck {
   return { word: "refused", says: say("site.proof.check.invalid"), more: [why] };
+}
+
+/** Judge a tlog-proof of a leaf that this copy does not have. Only a genuine checkpoint shows that the copy is behind. */
+async function judgeBeyond(log: Log, note: Uint8Array, verify: Verify): Promise<ProofCheck> {
+  const signed = await verifyInAnyEpoch(log, { kind: "checkpoint", data: note, companion: new Uint8Array() }, verify);
+  if ("reason" in signed) return describeFault("tlog-proof", signed);
+  return signed.size > log.size ? undetermined(say("site.check.behind")) : refused(say("site.proof.check.altered"));
 }
 
 /** Retired keys may have leaked, which does no harm here: the entry must also be in the log. */

@@ -2,6 +2,7 @@
 
 import { digestOf, TENSORS } from "../claims/claim.ts";
 import type { Model as ModelPredicate } from "../claims/declarations.ts";
+import type { Sentence } from "../sentences.ts";
 import { compare, equal, fromHex, fromUtf8, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { isMetadata, SIGNATURE_NAME } from "./folder.ts";
 import type { Proof } from "./proof.ts";
@@ -16,6 +17,8 @@ export interface LocalFiles extends FileDigests {
   proof: Proof | null;
   /** The file `model.sig` is a Sigstore bundle. */
   hasSignature: boolean;
+  /** Why the page cannot verify these files even if they match, such as a reference in their configuration. */
+  doubts?: Sentence[];
   /** Set the `sha256` of these files, where it is not yet known. */
   addSha256(files: readonly FileDigest[]): Promise<void>;
 }
@@ -24,6 +27,8 @@ export interface FileRow {
   name: string;
   state: "changed" | "extra" | "missing" | "unreadable" | "same";
   local?: FileDigest;
+  /** The local name differs from the attested one in case or Unicode form. Only some file systems ignore that. */
+  isRespelled?: boolean;
   /** The attested size, if the attestation has one. */
   published?: number;
 }
@@ -55,7 +60,8 @@ async function compareAll(model: Model, local: LocalFiles, hasSizes: boolean): P
   const listed = (model.manifest ? readManifest(attached?.data) : model.files).filter(({ name }) => !isMetadata(name));
   if (listed.length) {
     const rows = await compareListed(listed, local, hasSizes);
-    return { rows, isOtherList: false, weights: !weights?.isSame && isOtherVariant(rows, local) ? null : weights };
+    const mayBeAbsent = !weights?.isSame && isOtherVariant(model, rows, local);
+    return { rows, isOtherList: false, weights: mayBeAbsent ? null : weights };
   }
   if (!manifest) return { rows: null, isOtherList: false, weights };
   await local.addSha256(local.files);
@@ -75,16 +81,22 @@ async function compareListed(listed: readonly Listed[], local: LocalFiles, hasSi
     return hasSize(file, other) && !!digest && !!expected && equal(digest, expected);
   };
   const single = !local.isFolder && local.files.length === 1 ? local.files[0] : undefined;
+  const respelled = single ? [] : pairSpellings(attested, found);
   if (algorithm === "sha256") {
-    await local.addSha256(single ? [single] : local.files.filter((file) => hasSize(file, attested.get(file.name))));
+    const comparable = [...found].filter(([name, file]) => hasSize(file, attested.get(name)));
+    await local.addSha256(single ? [single] : comparable.map(([, file]) => file));
   }
   if (single && !attested.has(single.name)) {
-    const original = attested.size === 1 ? listed[0] : listed.find((other) => matches(single, other));
-    if (original) found.set(original.name, single).delete(single.name); // a single file may be renamed
+    // A single file may be renamed, but not to the name of another file of the release.
+    const namesakes = listed.filter(({ name }) => name.endsWith(`/${single.name}`));
+    const same = (namesakes.length ? namesakes : listed).find((other) => matches(single, other));
+    const original = attested.size === 1 ? listed[0] : (same ?? namesakes[0]);
+    if (original) found.set(original.name, single).delete(single.name);
   }
   return [...new Set([...attested.keys(), ...found.keys()])].sort().map((name): FileRow => {
     const [file, other] = [found.get(name), attested.get(name)];
-    const row = { name, local: file, published: other && hasSizes ? Number(other.bytes) : undefined };
+    const published = other && hasSizes ? Number(other.bytes) : undefined;
+    const row = { name, local: file, published, isRespelled: respelled.includes(name) };
     if (!other) return { ...row, state: "extra" };
     if (!file || (file.pointed?.isLfs && !matches(file, other))) return { ...row, state: "missing" };
     if (file.blake3 === null || file[algorithm] === null) return { ...row, state: "unreadable" };
@@ -92,8 +104,44 @@ async function compareListed(listed: readonly Listed[], local: LocalFiles, hasSi
   });
 }
 
+/** Move each added file to the missing name that differs only in case or Unicode form, and return those names. */
+function pairSpellings(attested: ReadonlyMap<string, Listed>, found: Map<string, FileDigest>): string[] {
+  const fold = (name: string) => name.normalize("NFC").toLowerCase();
+  const added = new Map([...found].flatMap(([name, file]) => (attested.has(name) ? [] : [[fold(name), file]])));
+  const paired: string[] = [];
+  for (const name of attested.keys()) {
+    const file = added.get(fold(name));
+    if (!file || found.has(name)) continue;
+    added.delete(fold(name));
+    found.delete(file.name);
+    found.set(name, file);
+    paired.push(name);
+  }
+  return paired;
+}
+
+/** Return the subfolder that has most of the missing files, if the reader chose a folder above the model's. */
+export function findSubfolder(rows: readonly FileRow[]): string | null {
+  const missing = new Set(rows.filter(({ state }) => state === "missing").map(({ name }) => name));
+  const extra = rows.filter(({ state }) => state === "extra");
+  const folders = extra.flatMap(({ name }) => {
+    const slashes = [...name.matchAll(/\//g)].map(({ index }) => index);
+    return slashes.filter((at) => missing.has(name.slice(at + 1))).map((at) => name.slice(0, at));
+  });
+  const counts = [...Map.groupBy(folders, String)].map(([folder, { length }]) => ({ folder, length }));
+  const [best] = counts.sort((one, other) => other.length - one.length);
+  return best && 2 * best.length > rows.length - extra.length ? best.folder : null;
+}
+
+/** Return the name of the file whose tensors have the content root, if the attestation names one. */
+function findMain({ evidence }: Model): string | undefined {
+  return evidence.find(({ annotations }) => annotations?.role === "main" && Object.keys(annotations).length === 1)
+    ?.name;
+}
+
 /** Return whether the local weights are released files, and the content root may be that of an absent one. */
-function isOtherVariant(rows: readonly FileRow[], { model }: LocalFiles): boolean {
+function isOtherVariant(attested: Model, rows: readonly FileRow[], { model }: LocalFiles): boolean {
+  if (rows.some(({ name, local }) => local && name === findMain(attested))) return false;
   const isReleased = (name: string) => rows.some(({ state, local }) => state === "same" && local?.name === name);
   return !!model && model.names.every(isReleased) && rows.some(({ state }) => state === "missing");
 }
@@ -101,9 +149,7 @@ function isOtherVariant(rows: readonly FileRow[], { model }: LocalFiles): boolea
 /** This counts even if all files match: the lineage is about the content root, so it must be the root of these files. */
 function compareWeights(model: Model, local: LocalFiles): FileComparison["weights"] {
   const attested = digestOf(model.contentRoot, TENSORS);
-  const main = model.evidence.find(
-    ({ annotations }) => annotations?.role === "main" && Object.keys(annotations).length === 1,
-  )?.name;
+  const main = findMain(model);
   const named = main === undefined ? undefined : local.models.find(({ names }) => names.includes(main));
   const hasMain = local.files.some(({ name }) => name === main);
   const found = hasMain ? named : local.isCertain && local.model;

@@ -11,7 +11,7 @@ import { type Sentence, say } from "../sentences.ts";
 import { compare, concat, equal, toHex, utf8 } from "../verifier/bytes.ts";
 import { encode } from "../verifier/cbor.ts";
 import { leafHash, root } from "../verifier/merkle.ts";
-import { attempt, FileError, PIECE_BYTES, readBytes, readPieces } from "./file-reader.ts";
+import { attempt, FileError, PIECE_BYTES, readBytes, readPieces, type TensorLocation } from "./file-reader.ts";
 import type { InspectedFile } from "./file-types.ts";
 import { findStandard, groupShards, listNames, type ShardGrouping } from "./shards.ts";
 import type { FileDigests, LocalModel, NamedFile, Progress } from "./types.ts";
@@ -169,10 +169,15 @@ function describeModels(
 }
 
 function listLeaves({ holds }: InspectedFile, [, ...contents]: readonly Uint8Array[]) {
-  return (holds?.tensors ?? []).map(({ name, dtype, shape }, at) => ({
-    name: utf8(name),
-    hash: leafHash(concat(DOMAIN, encode([name, dtype, shape]), contents[at] as Uint8Array)),
+  return (holds?.tensors ?? []).map((tensor, at) => ({
+    name: utf8(tensor.name),
+    hash: hashTensor(tensor, contents[at] as Uint8Array),
   }));
+}
+
+/** Return a tensor's leaf hash in the content tree. `content` is the digest of its bytes. */
+export function hashTensor({ name, dtype, shape }: Omit<TensorLocation, "begin" | "end">, content: Uint8Array) {
+  return leafHash(concat(DOMAIN, encode([name, dtype, shape]), content));
 }
 
 /** WebCrypto is several times faster, but cannot hash a stream, and holds two copies of the file in memory. */

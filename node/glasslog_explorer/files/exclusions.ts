@@ -5,7 +5,6 @@ import type { Relative } from "./closest.ts";
 import { FormulaDetector } from "./formula-matrices.ts";
 import type { LoggedFingerprint } from "./logged-fingerprints.ts";
 import type { MatrixMatcher } from "./matrix-matching.ts";
-import type { Pause } from "./permuted-rows.ts";
 import { areAlike, NEEDED } from "./significance.ts";
 import type { MatrixSigns } from "./types.ts";
 
@@ -34,14 +33,11 @@ export interface MatchResult {
 export class MatchEvaluator {
   readonly #all: readonly LoggedFingerprint[];
   readonly #matching: MatrixMatcher;
-  readonly #formulas: FormulaDetector;
-  readonly #pause: Pause;
+  readonly #formulas = new FormulaDetector();
 
-  constructor(all: readonly LoggedFingerprint[], matching: MatrixMatcher, pause: Pause) {
+  constructor(all: readonly LoggedFingerprint[], matching: MatrixMatcher) {
     this.#all = all;
     this.#matching = matching;
-    this.#formulas = new FormulaDetector(pause);
-    this.#pause = pause;
   }
 
   listHits({ matrices }: LoggedFingerprint): MatrixSigns[] {
@@ -53,18 +49,17 @@ export class MatchEvaluator {
   }
 
   /** Collect a fingerprint's matches, whatever F7 excludes. Formula matrices are equal in every model (F13). */
-  async relate(fingerprint: LoggedFingerprint, isIdentical: boolean): Promise<Relative> {
+  relate(fingerprint: LoggedFingerprint, isIdentical: boolean): Relative {
     const hits = this.listHits(fingerprint);
     const placed: Relative["placed"] = new Map();
     for (const matrix of hits) {
       const found = this.#matching.of(matrix).placed;
-      if (found && !placed.has(found[0]) && !(await this.#formulas.give(matrix))) placed.set(...found);
-      await this.#pause(0);
+      if (found && !placed.has(found[0]) && !this.#formulas.give(matrix)) placed.set(...found);
     }
     return { fingerprint, isIdentical, tensors: hits.map((matrix) => this.#matching.of(matrix).by), placed };
   }
 
-  async judge(fingerprint: LoggedFingerprint): Promise<MatchResult> {
+  judge(fingerprint: LoggedFingerprint): MatchResult {
     const compared = this.listCompared(fingerprint);
     const excluded = new Map<MatrixSigns, Exclusion>();
     const exclude = (matrices: readonly MatrixSigns[], reason: Exclusion) => {
@@ -78,13 +73,16 @@ export class MatchEvaluator {
         candidate.isInitial && candidate.author === fingerprint.author && equal(candidate.root, fingerprint.root),
     );
 
-    exclude(await this.#filter(compared, (matrix) => this.#formulas.give(matrix)), { reason: "formula" });
-    for (const [matrices, reason] of await this.#excludeOlder(fingerprint, older)) exclude(matrices, reason);
+    exclude(
+      compared.filter((matrix) => this.#formulas.give(matrix)),
+      { reason: "formula" },
+    );
+    for (const [matrices, reason] of this.#excludeOlder(fingerprint, older)) exclude(matrices, reason);
     const isDouble = (matrix: MatrixSigns, at: number) =>
       fingerprint.matrices.slice(0, at).some((candidate) => areAlike(matrix, candidate));
-    exclude(await this.#filter(fingerprint.matrices, isDouble), { reason: "double" });
-    const start = await this.#findStart(fingerprint, firsts);
-    if (start) exclude(await this.#share(fingerprint, this.listHits(start.by)), { reason: "start", by: start.by });
+    exclude(fingerprint.matrices.filter(isDouble), { reason: "double" });
+    const start = this.#findStart(fingerprint, firsts);
+    if (start) exclude(this.#share(fingerprint, this.listHits(start.by)), { reason: "start", by: start.by });
 
     const hits = this.listHits(fingerprint).filter((matrix) => !excluded.has(matrix));
     const known = hits.filter((matrix) => start?.resembling.includes(matrix));
@@ -98,10 +96,7 @@ export class MatchEvaluator {
       hits: (known.length >= NEEDED ? known : hits).length,
       excluded: compared.flatMap((matrix) => excluded.get(matrix) ?? []),
       isStartKnown: known.length >= NEEDED,
-      named: await this.#filter(
-        trained.filter(isNamed),
-        async (candidate) => (await this.#share(fingerprint, candidate.matrices)).length > 0,
-      ),
+      named: trained.filter(isNamed).filter((candidate) => this.#share(fingerprint, candidate.matrices).length > 0),
       hasRivals: [...older, ...firsts].some(({ matrices }) =>
         matrices.some((matrix) => this.#matching.of(matrix).tries),
       ),
@@ -112,10 +107,7 @@ export class MatchEvaluator {
    * Return the matrices that others' older models share, then those they may share because their fingerprints omit
    * them.
    */
-  async #excludeOlder(
-    fingerprint: LoggedFingerprint,
-    older: readonly LoggedFingerprint[],
-  ): Promise<[MatrixSigns[], Exclusion][]> {
+  #excludeOlder(fingerprint: LoggedFingerprint, older: readonly LoggedFingerprint[]): [MatrixSigns[], Exclusion][] {
     const seen: [MatrixSigns[], Exclusion][] = [];
     const unseen: typeof seen = [];
     for (const by of older) {
@@ -123,7 +115,7 @@ export class MatchEvaluator {
       const hits = this.listHits(by);
       const tensors = new Set<unknown>(hits.flatMap((matrix) => this.#matching.of(matrix).tensors));
       const available = this.listHits(fingerprint).filter((matrix) => tensors.has(this.#matching.of(matrix).by));
-      const shared = [...(await this.#share(fingerprint, by.matrices)), ...available];
+      const shared = [...this.#share(fingerprint, by.matrices), ...available];
       seen.push([shared, { reason: "older", by }]);
       if (hits.length < NEEDED) continue;
       const lengths = new Set(by.leftOut.flatMap(({ rows, columns }) => [rows, columns]));
@@ -136,28 +128,19 @@ export class MatchEvaluator {
   }
 
   /** Return the first of these initial weights that the model still resembles, and the matrices in which it does. */
-  async #findStart(
+  #findStart(
     fingerprint: LoggedFingerprint,
     firsts: readonly LoggedFingerprint[],
-  ): Promise<{ by: LoggedFingerprint; resembling: MatrixSigns[] } | null> {
+  ): { by: LoggedFingerprint; resembling: MatrixSigns[] } | null {
     for (const by of firsts) {
-      const resembling = await this.#share(fingerprint, by.matrices);
+      const resembling = this.#share(fingerprint, by.matrices);
       if (resembling.length >= NEEDED) return { by, resembling };
     }
     return null;
   }
 
   /** Return the matrices of a fingerprint that also occur among the others. */
-  #share({ matrices }: LoggedFingerprint, others: readonly MatrixSigns[]): Promise<MatrixSigns[]> {
-    return this.#filter(matrices, (matrix) => others.some((otherMatrix) => areAlike(matrix, otherMatrix)));
-  }
-
-  async #filter<T>(items: readonly T[], holds: (item: T, at: number) => boolean | Promise<boolean>): Promise<T[]> {
-    const found: T[] = [];
-    for (const [at, item] of items.entries()) {
-      if (await holds(item, at)) found.push(item);
-      await this.#pause(0);
-    }
-    return found;
+  #share({ matrices }: LoggedFingerprint, others: readonly MatrixSigns[]): MatrixSigns[] {
+    return matrices.filter((matrix) => others.some((otherMatrix) => areAlike(matrix, otherMatrix)));
   }
 }

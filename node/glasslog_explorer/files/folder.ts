@@ -9,6 +9,7 @@ const SIGNATURE_BYTES_MAX = 16 << 20;
 /** The media type of an empty file that stands for a file or folder that the browser could not open. */
 export const UNREADABLE = "application/x-unreadable";
 
+const CACHE_BLOB = /(?:^|\/)models--[^/]+\/blobs\//;
 const VERSION_CONTROL = /^\.(?:git|gitattributes|gitignore)$|^\.(?:git|hg|svn)\//;
 const DOWNLOAD =
   /^\.(?:cache\/)?huggingface\/(?:\.gitignore(?:\.lock)?|CACHEDIR\.TAG|trees\/[0-9a-f]{40}\.json|(?:download|upload)\/.+\.(?:metadata|lock|incomplete))$|^\.glasslog\.proof\.[0-9a-f]{16}$/s;
@@ -32,7 +33,7 @@ export async function hasSignature(files: readonly NamedFile[]): Promise<boolean
 
 /** What the reader chose, as `glasslog verify` would see it. */
 export interface Selection {
-  /** The folder's name; null for loose files, which need not be all of a model. */
+  /** The folder's path from the one that the reader chose; null for loose files, which need not be all of a model. */
   folder: string | null;
   files: NamedFile[];
   proof: File | null;
@@ -40,15 +41,30 @@ export interface Selection {
   ignored: number;
 }
 
-/** Name each file relative to the chosen folder, and set the proof and the metadata aside. */
-export function selectFiles(given: readonly File[]): Selection {
-  const paths = given.map((file) => file.webkitRelativePath || file.name);
-  const [, top] = /^([^/]+)\//.exec(paths[0] ?? "") ?? [];
-  const folder = top !== undefined && paths.every((path) => path.startsWith(`${top}/`)) ? top : null;
-  const named = given.map((file, at) => ({ file, name: paths[at]?.slice(folder ? folder.length + 1 : 0) ?? "" }));
-  const isProof = ({ name }: NamedFile) =>
-    name === PROOF_NAME || (!folder && named.length === 2 && named.some((other) => name === `${other.name}.proof`));
-  const proof = named.find(isProof);
+function pathOf(file: File): string {
+  return file.webkitRelativePath || file.name;
+}
+
+/** Return whether the browser gave nothing of a folder, or only the nameless contents of a Hugging Face cache. */
+export function hasOnlyLinks(given: readonly File[]): boolean {
+  return given.every(({ type }) => type === UNREADABLE) || given.some((file) => CACHE_BLOB.test(pathOf(file)));
+}
+
+/** Name each file relative to a folder, by default the chosen one, and set the proof and the metadata aside. */
+export function selectFiles(given: readonly File[], folder = findTop(given)): Selection {
+  const prefix = folder === null ? "" : `${folder}/`;
+  const inside = given.filter((file) => pathOf(file).startsWith(prefix));
+  const named = inside.map((file) => ({ file, name: pathOf(file).slice(prefix.length) }));
+  const isBesideOnlyFile = (name: string) =>
+    named.length === 2 && named.some((other) => name === `${other.name}.proof`);
+  const proof = named.find(({ name }) => name === PROOF_NAME || isBesideOnlyFile(name));
   const files = named.filter((file) => file !== proof && !isMetadata(file.name));
   return { folder, files, proof: proof?.file ?? null, ignored: named.length - files.length - (proof ? 1 : 0) };
+}
+
+/** Return the folder that has all these files; null if there is none. */
+function findTop(given: readonly File[]): string | null {
+  const paths = given.map(pathOf);
+  const top = /^([^/]+)\//.exec(paths[0] ?? "")?.[1];
+  return top !== undefined && paths.every((path) => path.startsWith(`${top}/`)) ? top : null;
 }

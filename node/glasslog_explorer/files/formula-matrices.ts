@@ -1,6 +1,5 @@
 /** Recognise matrices computed from a formula, which unrelated models also share (F6). */
 
-import type { Pause } from "./permuted-rows.ts";
 import { compareSigns, MATCH } from "./significance.ts";
 import { readSigns, sampleRows } from "./simhash.ts";
 import type { MatrixSigns, Signs } from "./types.ts";
@@ -57,23 +56,18 @@ function turn(formula: Formula): Formula {
 /** Recognises formula matrices by their sign bits, which it computes once per size. */
 export class FormulaDetector {
   readonly #cache = new Map<string, Signs[]>();
-  readonly #pause: Pause;
 
-  constructor(pause: Pause) {
-    this.#pause = pause;
-  }
-
-  async give({ rows, columns, signs }: MatrixSigns): Promise<boolean> {
+  give({ rows, columns, signs }: MatrixSigns): boolean {
     if (signs.every(({ bits, count }) => bits.every((bit, at) => bit === bits[at % count]))) return true; // a constant
     const isByColumns = rows >= LONG && (rows < columns || columns < LONG);
     const side = signs[isByColumns ? 1 : 0];
     const key = [rows, columns, side.count].join();
-    const computed = this.#cache.get(key) ?? (await this.#make(rows, columns, isByColumns, side.count));
+    const computed = this.#cache.get(key) ?? this.#make(rows, columns, isByColumns, side.count);
     this.#cache.set(key, computed);
     return computed.some((signs) => Math.abs(compareSigns(side, signs)) > MATCH);
   }
 
-  async #make(rows: number, columns: number, isByColumns: boolean, count: number): Promise<Signs[]> {
+  #make(rows: number, columns: number, isByColumns: boolean, count: number): Signs[] {
     const [length, size] = isByColumns ? [columns, rows] : [rows, columns];
     const lines = new Map(sampleRows(length).map((at) => [at, new Float64Array(size)]));
     const computed: Signs[] = [];
@@ -81,7 +75,6 @@ export class FormulaDetector {
       const give = isByColumns ? turn(formula) : formula;
       for (const [at, line] of lines) {
         for (let other = 0; other < size; other++) line[other] = give(at, other, length, size);
-        await this.#pause(0);
       }
       computed.push(readSigns([...lines.values()], count));
     }

@@ -27,7 +27,7 @@ export function describeMatch(result: Judged): Link {
   const [sentence, ...more] = describeResult(result, named, NAMED_MAX);
   const indices = [fingerprint, ...excluded.flatMap(({ by }) => by ?? []), ...named].map(({ index }) => index);
   if (isLinked(result)) more.push(say("fingerprint.lead"));
-  return { sentence, more, digest: fingerprint.root, indices: [...new Set(indices)] };
+  return { sentence, more, indices: [...new Set(indices)] };
 }
 
 function describeResult(result: Judged, named: readonly LoggedFingerprint[], most: number): [Sentence, ...Sentence[]] {
@@ -73,10 +73,10 @@ export function describeFamilies(families: readonly Family[], judged: readonly J
       ...(counts ? [say("fingerprint.counts", { model: name(first), ...counts })] : []),
     ];
     const indices = [...identical, ...closest, ...behind, ...members].map(({ fingerprint }) => fingerprint.index);
-    return sentence ? [{ sentence, more, digest: first?.root ?? null, indices: [...new Set(indices)] }] : [];
+    return sentence ? [{ sentence, more, indices: [...new Set(indices)] }] : [];
   });
   const rest = countRest(ordered.slice(SHOWN).flatMap(results));
-  return [...paragraphs, ...rest.map((sentence) => ({ sentence, more: [], digest: null, indices: [] }))];
+  return [...paragraphs, ...rest.map((sentence) => ({ sentence, more: [], indices: [] }))];
 }
 
 function describeRanking({ identical, best, closest, behind, unranked }: Family): Sentence[] {

@@ -2,7 +2,7 @@
 
 import { PACKINGS, Rows } from "./dtypes.ts";
 import { attempt, FileError, readBytes } from "./file-reader.ts";
-import { countSearchBits, type Pause, ProjectedMatrix, STEPS } from "./permuted-rows.ts";
+import { type Advance, countSearchBits, ProjectedMatrix, STEPS } from "./permuted-rows.ts";
 import { compareSigns, countEqual, isMatch, MATCH, type SignCounts, type Size } from "./significance.ts";
 import { countSigns, FINEST, TAKEN } from "./simhash.ts";
 import type { Matrix, MatrixSigns } from "./types.ts";
@@ -111,7 +111,7 @@ export class MatrixMatcher {
   }
 
   /** Compare the sides of equal shapes in place, and count the attempts of both comparisons. */
-  async compareInPlace(pause: Pause): Promise<void> {
+  compareInPlace(advance: Advance): void {
     for (const own of this.#matrices.flatMap(listSides)) {
       for (const { matrix, side, lines } of this.#list(own)) {
         this.of(matrix).tries += lines === own.lines ? 2 : 1;
@@ -119,14 +119,13 @@ export class MatrixMatcher {
         const z = compareSigns(matrix.signs[side], own.matrix.signs[own.side]);
         const counts = z > MATCH ? countBothSides(matrix, own.matrix, side !== own.side) : undefined;
         this.of(matrix).offer(z, own.matrix, false, counts);
-        await pause(STEPS_IN_PLACE);
+        advance(STEPS_IN_PLACE);
       }
-      await pause(0);
     }
   }
 
   /** Read the matrices again. Return the name of a file that can no longer be read, else null. */
-  async compareMoved(pause: Pause): Promise<string | null> {
+  async compareMoved(advance: Advance): Promise<string | null> {
     for (const local of this.#matrices) {
       const [sides, packing] = [
         listSides(local).filter((own) => this.#listMoved(own).length),
@@ -138,9 +137,9 @@ export class MatrixMatcher {
       const rows = new Rows(bytes, packing, local.columns);
       for (const own of sides) {
         const read = own.side ? rows.readColumn.bind(rows) : rows.readRow.bind(rows);
-        const projected = await ProjectedMatrix.of(own.lines, own.size, read, pause);
+        const projected = ProjectedMatrix.of(own.lines, own.size, read, advance);
         for (const { matrix, side, lines } of this.#listMoved(own))
-          this.of(matrix).offer(await projected.find(matrix.signs[side]), local, lines !== own.lines);
+          this.of(matrix).offer(projected.find(matrix.signs[side]), local, lines !== own.lines);
       }
     }
     return null;

@@ -7,8 +7,8 @@ import type { Signs } from "./types.ts";
 
 const HALF_MIN = 8;
 
-/** Called with the number of steps taken, each about one addition. It yields to the page now and then. */
-export type Pause = (steps: number) => Promise<void> | undefined;
+/** Called with the number of steps taken, each about one addition. */
+export type Advance = (steps: number) => void;
 
 /** Return the number of sign bits used to search for a line; 0 if there are too few. */
 export function countSearchBits({ count }: Signs): number {
@@ -26,19 +26,19 @@ export class ProjectedMatrix {
   readonly #lines: number;
   readonly #count: number;
   readonly #numbers: Float64Array;
-  readonly #pause: Pause;
+  readonly #advance: Advance;
   readonly #predictions = new Map<number, Float64Array[]>();
 
-  private constructor(lines: number, count: number, pause: Pause) {
+  private constructor(lines: number, count: number, advance: Advance) {
     this.#lines = lines;
     this.#count = count;
     this.#numbers = new Float64Array(lines * count);
-    this.#pause = pause;
+    this.#advance = advance;
   }
 
-  static async of(lines: number, size: number, read: (line: number, into: Line) => void, pause: Pause) {
+  static of(lines: number, size: number, read: (line: number, into: Line) => void, advance: Advance) {
     const count = countSigns(size, FINEST);
-    const projected = new ProjectedMatrix(lines, count, pause);
+    const projected = new ProjectedMatrix(lines, count, advance);
     const line = new Float32Array(size).fill(1);
     const [ones, mean] = [project(line, count), new Float64Array(count)];
     for (let at = 0; at < lines; at++) {
@@ -47,18 +47,18 @@ export class ProjectedMatrix {
       const length = Math.hypot(...found.subarray(0, count));
       add(projected.#line(at), found, length ? 1 / length : 0);
       add(mean, projected.#line(at), 1 / lines);
-      await pause(STEPS.project(size));
+      advance(STEPS.project(size));
     }
     for (let at = 0; at < lines; at++) add(projected.#line(at), mean, -1);
     return projected;
   }
 
   /** Search for each line by the first half of its sign bits, and score the match by the second half. */
-  async find(signs: Signs): Promise<number> {
+  find(signs: Signs): number {
     const half = countSearchBits(signs);
     if (!half || 2 * half > this.#count) return 0;
-    const found = await this.#search(signs, half);
-    const rest = (await this.#predict(half)).map((predictions, at) =>
+    const found = this.#search(signs, half);
+    const rest = this.#predict(half).map((predictions, at) =>
       centre(Float64Array.from(found, (line) => (line[half + at] ?? 0) - dot(predictions, line))),
     );
     return compareLines(spread(signs, half, 2 * half), rest);
@@ -69,7 +69,7 @@ export class ProjectedMatrix {
   }
 
   /** Return, for each fingerprinted line, the local line whose first half of the projections is most similar. */
-  async #search(signs: Signs, half: number): Promise<Float64Array[]> {
+  #search(signs: Signs, half: number): Float64Array[] {
     const directions = spread(signs, 0, half);
     const sought = Array.from({ length: signs.lines }, (_, line) => ({
       name: Float64Array.from(directions, (direction) => direction[line] ?? 0),
@@ -85,21 +85,19 @@ export class ProjectedMatrix {
         target.best = fit;
         target.at = at;
       }
-      const paused = this.#pause(STEPS.find(signs));
-      if (paused) await paused;
+      this.#advance(STEPS.find(signs));
     }
     return sought.map(({ at }) => this.#line(at));
   }
 
   /** Predict each projection of the second half from the first half, by least squares. */
-  async #predict(half: number): Promise<Float64Array[]> {
+  #predict(half: number): Float64Array[] {
     const known = this.#predictions.get(half);
     if (known) return known;
     const equations = Array.from({ length: half }, () => new Float64Array(2 * half));
     for (let at = 0; at < this.#lines; at++) {
       const line = this.#line(at);
       for (let i = 0; i < half; i++) add(equations[i] ?? line, line, line[i] ?? 0);
-      if (at % 1_024 === 0) await this.#pause(0);
     }
     solve(equations);
     const predictions = equations.map((_, at) => Float64Array.from(equations, (equation) => equation[half + at] ?? 0));

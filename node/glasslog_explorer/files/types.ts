@@ -81,14 +81,12 @@ export interface Link {
   sentence: Sentence;
   /** The excluded matrices with their reasons, and the other models that match. */
   more: Sentence[];
-  /** The content root of the log's model. */
-  digest: Uint8Array | null;
   /** The entries that the sentences name, the fingerprint's own first. */
   indices: number[];
 }
 
 export interface Comparison {
-  /** One paragraph per family of matching models. `digest` is that of its identical or closest model. */
+  /** One paragraph per family of matching models. */
   families: Link[];
   /** One item per fingerprint with any match, links first. `sentence` says if an item is not a link. */
   links: Link[];
@@ -96,8 +94,6 @@ export interface Comparison {
   pinned: Link[];
   /** How many fingerprints of trained models were compared. */
   compared: number;
-  /** The log has further fingerprints, which were not loaded. */
-  hasMore: boolean;
   /** The strength and limits of the result, including the notes of the `Fingerprint`. */
   notes: Sentence[];
 }

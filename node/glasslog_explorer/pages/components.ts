@@ -1,7 +1,7 @@
 /** UI components shared by several pages. */
 
 import { truncate } from "../claims/formatting.ts";
-import type { Answer, ArtifactRef, CitedSentence } from "../claims/index.ts";
+import type { ArtifactRef, CitedSentence } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { type Child, element, fill, joined, plainText, svg, textNode } from "./dom.ts";
 import { language } from "./languages.ts";
@@ -256,11 +256,6 @@ export function warnings(all: readonly CitedSentence[]): HTMLElement | null {
   const box = notice("flagged", say("site.warnings"), list(all.map(citedSentence)));
   box.classList.add("warnings");
   return box;
-}
-
-export function answer({ question, says, more, indices }: Answer): HTMLElement | null {
-  const rest = more.length || indices.length ? paragraph(...more, sources(indices)) : null;
-  return section(question, [element("p", { class: "says" }, says), rest], "panel answer");
 }
 
 /** Render what a page does not prove. The footer always shows the main limit. */

@@ -4,6 +4,8 @@ import { FILES_MAX, isMetadata, UNREADABLE } from "../files/folder.ts";
 
 /** Leaves room for the download metadata beside each file, which does not count towards the limit. */
 const COLLECTED_MAX = 8 * FILES_MAX;
+/** `glasslog verify` refuses an empty folder with such a name, because a loader may mistake it for a file. */
+const LIKE_A_FILE = /\.(?:json|jinja|model|txt|safetensors|bin|py)|_file/;
 
 /**
  * Return the dragged files. As with a chosen folder, a file in a folder has its path in `webkitRelativePath`.
@@ -28,9 +30,11 @@ export async function collectDropped(transfer: DataTransfer): Promise<File[]> {
 async function collect(entry: FileSystemEntry, files: File[]): Promise<void> {
   const path = entry.fullPath.slice(1);
   const add = (file: File) => void files.push(Object.defineProperty(file, "webkitRelativePath", { value: path }));
+  const addUnreadable = () => add(new File([], entry.name, { type: UNREADABLE }));
   try {
     if (entry.isFile) return add(await new Promise((take, fail) => (entry as FileSystemFileEntry).file(take, fail)));
     if (path.includes("/") && isMetadata(`${path.slice(path.indexOf("/") + 1)}/`)) return;
+    const before = files.length;
     const reader = (entry as FileSystemDirectoryEntry).createReader();
     const next = () => new Promise<FileSystemEntry[]>((take, fail) => reader.readEntries(take, fail));
     for (let batch = await next(); batch.length; batch = await next()) {
@@ -39,7 +43,9 @@ async function collect(entry: FileSystemEntry, files: File[]): Promise<void> {
         await collect(child, files);
       }
     }
+    const isAtTop = path.split("/").length === 2;
+    if (files.length === before && isAtTop && LIKE_A_FILE.test(entry.name)) addUnreadable();
   } catch {
-    add(new File([], entry.name, { type: UNREADABLE }));
+    addUnreadable();
   }
 }

@@ -1,14 +1,10 @@
 /** The "Is my text in it?" page: write a question for dataset owners, and verify their answers. */
 
 import { findContact } from "../claims/index.ts";
-import {
-  checkAnswer,
-  describeDataset,
-  findAnswerable,
-  makeQuestion,
-  requireSize,
-  TextRefusal,
-} from "../records/index.ts";
+import { describeDataset, findAnswerable, findAttestations } from "../records/index.ts";
+import { warnIfShort } from "../records/passages.ts";
+import type { Question } from "../records/questions.ts";
+import { requireSize, TextRefusal } from "../records/refusal.ts";
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
@@ -31,15 +27,15 @@ import {
 } from "./components.ts";
 import { type Child, element, fill, joined, plainText, textNode } from "./dom.ts";
 import { listByStanding, typeOf } from "./entries.ts";
+import { checkFiles, takeFiles } from "./file.ts";
+import { runTask, type Task } from "./jobs.ts";
 import type { Page, Screen } from "./screen.ts";
-import { type Visit, visit } from "./session.ts";
+import { refreshSession, visit } from "./session.ts";
+import { draft } from "./text-draft.ts";
 import { describeVerdict } from "./text-verdict.ts";
 import { stateBox } from "./verification-state.ts";
 
 const DATASETS = { by: "type", type: typeOf("dataset") } as const;
-
-/** The reader's input is kept in memory while the page is open, and is never stored. */
-const draft: { text: string; url: string; file: File | null } = { text: "", url: "", file: null };
 
 export const showText: Page = async (screen, argument) => {
   screen.begin(say("site.text-page.title"), aside(say("site.text-page.about")));
@@ -51,13 +47,59 @@ export const showText: Page = async (screen, argument) => {
   const chosen = new Map(named && describeDataset(named)?.canAnswer ? [[named.index, named]] : []);
   const letters = element("div", { class: "stack", "aria-live": "polite" });
   const verdicts = element("div", { class: "stack", "aria-live": "polite" });
-  const prepare = () => screen.attempt(letters, () => withErrorMessage(() => writeLetters(finder, chosen)));
-  const steps: [Sentence, Child][] = [
-    [say("site.text-page.enter"), askForText(() => [fill(letters), fill(verdicts)])],
-    [say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named, () => fill(letters))],
-    [say("site.text-page.send"), [paragraph(button(say("site.text-page.prepare"), prepare, "go")), letters]],
-    [say("site.text-page.check"), askForAnswer(screen, opened, verdicts)],
+  const short = element("div", { "aria-live": "polite" });
+  const file = element("p");
+  const start = (place: HTMLElement, work: (task: Task) => Promise<Child>) =>
+    screen.attempt(place, () => runTask(screen, place, (task) => withErrorMessage(() => work(task))));
+  const prepare = () => start(letters, (task) => writeLetters(finder, chosen, task));
+  const datasetsChanged = () => {
+    fill(letters);
+    const indexes = [...chosen.values()].map((entry) => describeDataset(entry)?.ngrams ?? null);
+    fill(short, !draft.file && describeShort(warnIfShort(draft.text, indexes)));
+  };
+  let shownFile = draft.file;
+  // A question or a verdict about one text does not apply to another.
+  const textChanged = () => {
+    datasetsChanged();
+    fill(verdicts);
+    shownFile = draft.file;
+    text.disabled = draft.file !== null;
+    fill(file, draft.file && describeFile(draft.file, textChanged));
+  };
+  const text = bindField("text", element("textarea", { rows: "7", dir: "auto" }), textChanged);
+  const url = bindField("url", element("input", { type: "url", dir: "ltr", placeholder: "https://" }), textChanged);
+  const takeDropped = async () => {
+    const answers = draft.answers.splice(0);
+    if (draft.file !== shownFile) textChanged();
+    if (!answers.length) return;
+    await start(verdicts, (task) => checkAnswers(answers, task));
+    verdicts.scrollIntoView({ block: "nearest" });
+  };
+  const textZone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), (files) =>
+    takeFiles(files, "article"),
+  );
+  const answerZone = dropZone(
+    say("site.text-page.drop"),
+    say("site.text-page.drop-hint"),
+    (files) => takeFiles(files, "answer"),
+    { multiple: true },
+  );
+  const entering = [
+    element("label", { class: "field", for: "text" }, say("site.text-page.text")),
+    text,
+    short,
+    fold(say("site.text-page.or-file"), textZone),
+    file,
+    element("label", { class: "field", for: "url" }, say("site.text-page.url")),
+    url,
   ];
+  const steps: [Sentence, Child][] = [
+    [say("site.text-page.enter"), entering],
+    [say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named, datasetsChanged)],
+    [say("site.text-page.send"), [paragraph(button(say("site.text-page.prepare"), prepare, "go")), letters]],
+    [say("site.text-page.check"), answerZone],
+  ];
+  textChanged();
   await screen.show(opened, {
     body: [
       await showAnswerableSources(finder, named),
@@ -74,45 +116,48 @@ export const showText: Page = async (screen, argument) => {
       panel(say("site.text-page.privacy"), describeAll("site.text.tells", "site.text-page.silence")),
     ],
   });
+  if (!screen.isLive) return;
+  draft.onDrop = () => screen.isLive && takeDropped();
+  await takeDropped();
 };
 
 function describeAll(...names: string[]): Child {
   return names.map((name) => element("p", { class: "small" }, say(name)));
 }
 
-/** `changed` is called on every edit, because a question or a verdict about one text does not apply to another. */
-function askForText(changed: () => void): Child {
-  const typing = { spellcheck: "false", autocomplete: "off" };
-  const text = element("textarea", { id: "text", rows: "7", dir: "auto", ...typing });
-  const url = element("input", { id: "url", type: "url", dir: "ltr", placeholder: "https://", ...typing });
-  for (const [name, field] of [
-    ["text", text],
-    ["url", url],
-  ] as const) {
-    field.value = draft[name];
-    field.addEventListener("input", () => {
-      draft[name] = field.value;
-      changed();
-    });
-  }
-  const file = element("p");
-  const take = (chosen: File | null) => {
-    draft.file = chosen;
+/** Keep a field's value in the draft. */
+function bindField<Field extends HTMLInputElement | HTMLTextAreaElement>(
+  name: "text" | "url",
+  field: Field,
+  changed: () => void,
+): Field {
+  Object.assign(field, { id: name, value: draft[name], spellcheck: false, autocomplete: "off" });
+  field.addEventListener("input", () => {
+    draft[name] = field.value;
     changed();
-    text.disabled = chosen !== null;
-    const undo = button(say("site.text-page.no-file"), () => take(null), "quiet");
-    fill(file, chosen && joined([say("site.text-page.file", { name: chosen.name }), undo]));
+  });
+  return field;
+}
+
+/** A model or a dataset may have a text file too, so the reader can have it checked as that instead. */
+function describeFile(file: File, changed: () => void): Child {
+  const forget = () => {
+    draft.file = null;
+    changed();
   };
-  take(draft.file);
-  const zone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), ([file]) => take(file ?? null));
-  return [
-    element("label", { class: "field", for: "text" }, say("site.text-page.text")),
-    text,
-    fold(say("site.text-page.or-file"), zone),
-    file,
-    element("label", { class: "field", for: "url" }, say("site.text-page.url")),
-    url,
-  ];
+  const check = () => {
+    forget();
+    checkFiles([file]);
+  };
+  return joined([
+    say("site.text-page.file", { name: file.name }),
+    button(say("site.text-page.no-file"), forget, "quiet"),
+    button(say("site.text-page.as-model"), check, "quiet"),
+  ]);
+}
+
+function describeShort(caution: Sentence | null): Child {
+  return caution && element("p", { class: "too-short" }, joined([caution, say("site.text-page.short")]));
 }
 
 async function askForDatasets(
@@ -197,27 +242,31 @@ async function countOthers(finder: Finder, known: number): Promise<number> {
   return Math.max(0, (await finder.count(DATASETS)).statements - known);
 }
 
-type Contact = Awaited<ReturnType<typeof findContact>>;
+interface Recipient {
+  author: string;
+  contact: Awaited<ReturnType<typeof findContact>>;
+  entries: Entry[];
+}
 
 /** Each recipient gets a question of its own, so that it does not learn who else is asked. */
-async function writeLetters(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
+async function writeLetters(finder: Finder, chosen: Map<number, Entry>, task: Task): Promise<Child> {
   if (!chosen.size) return paragraph(say("site.text-page.none-chosen"));
-  const recipients = new Map<string, { author: string; contact: Contact; entries: Entry[] }>();
+  const recipients = new Map<string, Recipient>();
   for (const entry of await Promise.all([...chosen.values()].map((first) => findAnswerable(finder, first)))) {
     const [author, contact] = [entry.author.name, await findContact(finder, entry)];
     const key = `${author} ${contact?.uri}`;
     recipients.set(key, { author, contact, entries: [...(recipients.get(key)?.entries ?? []), entry] });
   }
   const [count, text] = await Promise.all([countOthers(finder, chosen.size), readDraft()]);
-  const questions = [...recipients.values()].map((to) => ({ ...to, ...makeQuestion(text, to.entries, draft.url) }));
+  const all = [...recipients.values()];
+  const datasets = all.map(({ entries }) => entries.flatMap((entry) => describeDataset(entry) ?? []));
+  const questions = await task.run("makeQuestions", { text, url: draft.url, recipients: datasets });
+  const letters = all.map((recipient, at) => questions[at] && drawLetter(recipient, questions[at]));
   const notes = [...(questions[0]?.notes ?? []), count > 0 && say("site.text-page.not-asked", { count })];
-  return [questions.map(drawLetter), list(notes, "soft small")];
+  return [letters, list(notes, "soft small")];
 }
 
-function drawLetter(
-  question: ReturnType<typeof makeQuestion> & { author: string; contact: Contact; entries: Entry[] },
-) {
-  const { author, contact, entries, name, bytes, command } = question;
+function drawLetter({ author, contact, entries }: Recipient, { name, bytes, command, caution }: Question): HTMLElement {
   const names = entries.map((entry) => describeDataset(entry)?.name ?? "");
   // Mail programs may show the characters that isolate a name's direction.
   const write = (sentence: Sentence) => plainText(sentence).replace(/[\u2068\u2069]/g, "");
@@ -231,6 +280,7 @@ function drawLetter(
   const letter = notice(
     contact ? "plain" : "missing",
     say("site.text-page.to", { author }),
+    describeShort(caution),
     contact
       ? paragraph(element("b", {}, address), tag(say("site.text-page.declared"), "stated"), sources([contact.index]))
       : paragraph(say("site.text-page.no-contact", { author })),
@@ -252,15 +302,20 @@ function drawLetter(
   return letter;
 }
 
-function askForAnswer(screen: Screen, opened: Visit, place: HTMLElement): Child {
+async function checkAnswers(files: readonly File[], task: Task): Promise<Child> {
+  // An answer may arrive days after the page was opened, and a model may have been withdrawn since.
+  const opened = await task.step(say("site.checking"), refreshSession);
+  const text = await readDraft();
   const check = async (file: File): Promise<Child> => {
-    const text = await readDraft();
-    const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, opened.finder, draft.url);
-    return Promise.all(verdicts.map((verdict) => describeVerdict(opened, verdict)));
+    const answer = await task.run("readAnswer", await readFile(file));
+    const attestations = await task.step(say("site.checking"), () => findAttestations(opened.finder, answer.root));
+    const asked = { text: text.length ? text : null, url: draft.url };
+    const verdicts = await task.run("judgeAnswer", { answer, ...asked, ...attestations });
+    return task.step(say("site.checking"), () =>
+      Promise.all(verdicts.map((verdict) => describeVerdict(opened, verdict))),
+    );
   };
-  const take = async (files: File[]) => {
-    await screen.attempt(place, () => Promise.all(files.map((file) => withErrorMessage(() => check(file)))));
-    place.scrollIntoView({ block: "nearest" });
-  };
-  return dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take, { multiple: true });
+  const results: Child[] = [];
+  for (const file of files) results.push(await withErrorMessage(() => check(file)));
+  return results;
 }

@@ -1,14 +1,37 @@
-/** A web worker that reads dropped files, so that the page stays responsive. It does one job, or helps with one. */
+/** A web worker for long work, so that the page stays responsive. It does one job, or helps with one. */
 
+import { findReferences } from "../files/configuration.ts";
 import { computeDigests, computeSha256, type HashTask, hashRanges } from "../files/digests.ts";
 import { computeFingerprint } from "../files/fingerprint.ts";
+import { compareFingerprints } from "../files/fingerprint-comparison.ts";
+import { recogniseFiles } from "../files/kinds.ts";
 import { readProof } from "../files/proof.ts";
+import { verifyProof } from "../files/proof-verification.ts";
+import { readAnswer } from "../records/question-files.ts";
+import { judgeAnswer, makeQuestions } from "../records/questions.ts";
+import { TextRefusal } from "../records/refusal.ts";
 
-const JOBS = { computeDigests, computeFingerprint, computeSha256, readProof };
+const JOBS = {
+  recogniseFiles,
+  computeDigests,
+  computeSha256,
+  findReferences,
+  readProof,
+  verifyProof,
+  computeFingerprint,
+  compareFingerprints,
+  makeQuestions,
+  readAnswer,
+  judgeAnswer,
+};
 const PROGRESS_MS = 100;
 
 export type Jobs = typeof JOBS;
-export type Message<Result> = { done: number; all: number } | { result: Result } | { error: string };
+export type Message<Result> =
+  | { done: number; all: number }
+  | { result: Result }
+  | { refusal: Pick<TextRefusal, "sentence" | "state"> }
+  | { error: string };
 
 /** What a helper sends while it works on a task, and at its end. */
 type HelperMessage = { bytes: number } | { digests: Uint8Array[] | null };
@@ -32,17 +55,22 @@ function help(port: MessagePort): void {
 }
 
 function fail(error: unknown): void {
-  postMessage({ error: String(error) });
+  if (error instanceof TextRefusal) postMessage({ refusal: { sentence: error.sentence, state: error.state } });
+  else postMessage({ error: String(error) });
 }
 
-addEventListener("message", ({ data, ports }: MessageEvent<{ job: keyof Jobs; input: never } | null>) => {
+addEventListener("message", async ({ data, ports }: MessageEvent<{ job: keyof Jobs; input: never } | null>) => {
   if (!data) return ports.forEach(help);
-  let toldAt = performance.now();
+  let toldAt = Number.NEGATIVE_INFINITY;
   const progress = (done: number, all: number) => {
     if (performance.now() - toldAt < PROGRESS_MS) return;
     toldAt = performance.now();
     postMessage({ done, all });
   };
   const hashers = ports.length ? ports.map(toHasher) : undefined;
-  JOBS[data.job](data.input, progress, hashers).then((result) => postMessage({ result }), fail);
+  try {
+    postMessage({ result: await JOBS[data.job](data.input, progress, hashers) });
+  } catch (error) {
+    fail(error);
+  }
 });

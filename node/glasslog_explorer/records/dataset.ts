@@ -98,7 +98,7 @@ export function readDataset({ index, author, statement }: Entry): Dataset | null
 }
 
 /** Return about how many words a passage needs to be found in this index. */
-export function countShortest({ oneIn }: AnswerableIndex): number {
+export function countShortest({ oneIn }: Pick<AnswerableIndex, "oneIn">): number {
   return 20 + 8 * (oneIn - 1);
 }
 

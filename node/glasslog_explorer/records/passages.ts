@@ -12,6 +12,12 @@ import { type Decision, decide, undecided } from "./verdict.ts";
 /** N-grams, which span at least 20 words; and consecutive ones, which span at least 44. */
 const MATCHES_MIN = 4;
 const RUN_MIN = 10;
+/** Far more than the shortest passage that the sparsest index finds. */
+const SHORT_CHARACTERS_MAX = 8_000;
+
+type Sampling = Pick<AnswerableIndex, "epoch" | "oneIn">;
+/** An index that keeps every n-gram, whatever its epoch. */
+const DENSEST: Sampling = { epoch: new Uint8Array(16), oneIn: 1 };
 
 /** What somebody asks about: a text and its normalised URL. `isUrl` if the text is only that URL. */
 export interface Lookup {
@@ -49,6 +55,19 @@ function listKeys({ text, url, isUrl, samples }: Lookup, { epoch, oneIn, hasUrls
   samples.set(name, sample);
   const address = url && hasUrls ? digestKey("url", epoch, url) : null;
   return { ...sample, address, asked: [...sample.ngrams.map(({ digest }) => digest), ...(address ? [address] : [])] };
+}
+
+/**
+ * Say if a text is too short to be found as a passage in one of these indexes, or without any, in every index.
+ * A long text is not read, so that this can follow each keystroke.
+ */
+export function warnIfShort(text: string, indexes: readonly (AnswerableIndex | null)[]): Sentence | null {
+  if (text.length > SHORT_CHARACTERS_MAX || !text.trim() || normaliseUrl(text)) return null;
+  const known = indexes.filter((index) => index !== null);
+  const isShort = ({ epoch, oneIn }: Sampling) => sampleText(text, epoch, oneIn).ngrams.length < MATCHES_MIN;
+  const missed = (known.length ? known : [DENSEST]).filter(isShort);
+  if (!missed.length) return null;
+  return say("site.text.phrases.short", { count: Math.max(...missed.map(countShortest)) });
 }
 
 /** Return what an answer proves under this attestation, whose records root equals the answer's. */

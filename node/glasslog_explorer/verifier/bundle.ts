@@ -47,24 +47,15 @@ export function readBundle(data: Uint8Array): Bundle {
     const label = fields.text("first field", 64, /^glasslog\/bundle\/v[1-9]\d*$/);
     if (!/v[12]$/.test(label)) throw new Refusal("limit", `this software does not know the format ${label}`);
     const isDated = label.endsWith("2");
-    const genesis = fields.array("genesis", (fields) => ({ leaf: readLeafBytes(fields), path: fields.path() }));
+    const genesis = fields.array("genesis", readGenesis);
     const members = fields.list("members", MEMBERS_MAX, readLeafBytes);
     if (members.length && !isDated) throw new Refusal("limit", "the bundle has members and no date");
     return {
       genesis,
       members,
       author: readProvedLeaf(fields),
-      entry: fields.array("entry", (fields) => ({
-        index: fields.uint("index"),
-        position: fields.uint("position"),
-        leaf: readLeafBytes(fields),
-        inBlock: fields.path(),
-        path: fields.path(),
-      })),
-      header: fields.array("header", (fields) => ({
-        leaf: fields.bytes("leaf", HEADER_BYTES_MAX),
-        path: fields.path(),
-      })),
+      entry: fields.array("entry", readProvedEntry),
+      header: fields.array("header", readProvedHeader),
       date: isDated ? fields.array("date", readDate) : null,
       opening: fields.optional(() => fields.array("opening", readOpening)),
       note: fields.bytes("checkpoint", NOTE_BYTES_MAX),
@@ -83,6 +74,49 @@ export function readPublisherBundle(data: Uint8Array): [Bundle, Bundle, Bundle] 
 
 export function writePublisherBundle(parts: readonly Uint8Array[]): Uint8Array {
   return encode([PUBLISHER_DOMAIN, ...parts]);
+}
+
+/** Parse the decompressed bundles of a proof file of version 2, which are grouped by author and block (VF3). */
+export function readPackedBundles(data: Uint8Array): Bundle[] {
+  const groups = Fields.of(data, "packed bundles", data.length);
+  return Array.from({ length: groups.left }, () => groups.array("group", readGroup)).flat();
+}
+
+function readGroup(group: Fields): Bundle[] {
+  const genesis = group.array("genesis", readGenesis);
+  const members = group.list("members", MEMBERS_MAX, readLeafBytes);
+  const author = readProvedLeaf(group);
+  const rules = group.optional(() => group.list("rules", VALIDATORS_MAX, readProvedLeaf));
+  if (members.length && !rules) throw new Refusal("unreadable", "some bundles have members and no date");
+  const readBlock = (block: Fields) => {
+    const header = block.array("header", readProvedHeader);
+    const date = rules && { ending: readProvedLeaf(block), before: block.optional(() => readProvedLeaf(block)), rules };
+    const readOne = (fields: Fields): Bundle => {
+      const entry = readProvedEntry(fields);
+      const opening = fields.optional(() => fields.array("opening", readOpening));
+      return { genesis, members, author, entry, header, date, opening, note: new Uint8Array() };
+    };
+    return block.list("entries", Infinity, (entries) => entries.array("entry", readOne));
+  };
+  return group.list("blocks", Infinity, (blocks) => blocks.array("block", readBlock)).flat();
+}
+
+function readGenesis(fields: Fields): Bundle["genesis"] {
+  return { leaf: readLeafBytes(fields), path: fields.path() };
+}
+
+function readProvedEntry(fields: Fields): Bundle["entry"] {
+  return {
+    index: fields.uint("index"),
+    position: fields.uint("position"),
+    leaf: readLeafBytes(fields),
+    inBlock: fields.path(),
+    path: fields.path(),
+  };
+}
+
+function readProvedHeader(fields: Fields): Bundle["header"] {
+  return { leaf: fields.bytes("leaf", HEADER_BYTES_MAX), path: fields.path() };
 }
 
 function readLeafBytes(fields: Fields): Uint8Array {

@@ -68,16 +68,16 @@ export interface Verified extends Entry {
 /** Verify a member's or publisher's bundle. `openings` is a file of openings of its entry, which has to be sealed. */
 export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Array): Verified {
   const validators = readValidators(trust.policy);
-  const parts = readPublisherBundle(data);
-  if (!parts) return verifyPart(readBundle(data), trust, validators, openings);
-  const [first, ...supporting] = parts;
+  const [first, ...supporting] = readPublisherBundle(data) ?? [readBundle(data)];
   if (supporting.some(({ note }) => !equal(note, first.note))) {
     reject("BUNDLE-11", "the envelope, key set and admission are not proved under one checkpoint");
   }
-  const envelope = verifyPart({ ...first, opening: null }, trust, validators);
+  const signed = verifySigned(first, trust, validators);
+  if (!supporting.length) return verifyPart(first, trust, signed, openings);
+  const envelope = verifyPart({ ...first, opening: null }, trust, signed);
   const verified = creditPublisher(
     envelope,
-    supporting.map((part) => verifyPart(part, trust, validators)),
+    supporting.map((part) => verifyPart(part, trust, signed)),
   );
   const { statement, credit, genesis } = verified;
   const commitment = readCommitment(statement);
@@ -89,23 +89,50 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   return commitment ? { ...verified, kind: "sealed", statement: null, opened: shown.at(-1) ?? null } : verified;
 }
 
+/**
+ * Verify the bundles of a model's proof file, which have one checkpoint (VF3). An envelope is returned with its
+ * publisher's attestation, if the key sets and admissions among the bundles credit it.
+ */
+export function verifyBundles(
+  bundles: readonly Bundle[],
+  trust: Trust,
+  progress: (done: number, all: number) => void,
+): Verified[] {
+  const sorted = bundles.toSorted((bundle, other) => bundle.entry.index - other.entry.index);
+  if (!sorted[0]) throw new Refusal("unreadable", "the proof has no bundle");
+  const signed = verifySigned(sorted[0], trust, readValidators(trust.policy));
+  const registry = new Registry();
+  return sorted.map((bundle, at) => {
+    progress(at, sorted.length);
+    const verified = verifyPart(bundle, trust, signed);
+    const credited = attempt(() => applyEntry(registry, verified));
+    return credited instanceof Refusal ? verified : (credited ?? verified);
+  });
+}
+
 /** Apply the acceptance rule to an envelope, a key set and an admission, in log order. */
 function creditPublisher(envelope: Verified, supporting: Verified[]) {
   const parts = [ENVELOPE_TYPE, KEY_SET_TYPE, ADMISSION_TYPE].map((type, place) => {
-    const { index, author, statement } = supporting[place - 1] ?? envelope;
-    if (statement?.type !== type) reject("BUNDLE-11", `leaf ${index} is not a public statement of the type ${type}`);
-    return { index, author, statement };
+    const part = supporting[place - 1] ?? envelope;
+    if (part.statement?.type !== type) {
+      reject("BUNDLE-11", `leaf ${part.index} is not a public statement of the type ${type}`);
+    }
+    return part;
   });
   const registry = new Registry();
   const [credited] = parts
     .sort((part, other) => part.index - other.index)
-    .flatMap(({ index, author, statement }) => {
-      const entry = verifyPublisherEntry(statement, envelope.genesis);
-      const credit = entry && registry.apply(index, author.name, entry);
-      if (!credit || entry.kind !== "envelope") return [];
-      return { ...envelope, author: asAuthor(credit.name), statement: entry.statement, credit, envelope: statement.id };
-    });
+    .flatMap((part) => applyEntry(registry, part) ?? []);
   return credited ?? reject("BUNDLE-11", `leaf ${envelope.index} is not an envelope`);
+}
+
+/** Add an entry to the registry. If it is an envelope, return it as its publisher's attestation. */
+function applyEntry(registry: Registry, verified: Verified) {
+  const { index, author, statement, genesis } = verified;
+  const entry = statement && verifyPublisherEntry(statement, genesis);
+  const credit = entry && registry.apply(index, author.name, entry);
+  if (!credit || entry.kind !== "envelope") return null;
+  return { ...verified, author: asAuthor(credit.name), statement: entry.statement, credit, envelope: statement.id };
 }
 
 function listOpenings({ opening }: Bundle, file?: Uint8Array): Opening[][] {
@@ -116,15 +143,25 @@ function refuseUnsealed(): never {
   throw new Refusal("unreadable", "revealed content was given for an entry that is not sealed");
 }
 
-function verifyPart(bundle: Bundle, trust: Trust, current: Validators, openings?: Uint8Array): Verified {
+/** A checkpoint with its signers. Its signatures cost most of the time, so the bundles under it share it. */
+type Signed = ReturnType<typeof findSigners>;
+
+function verifySigned(bundle: Bundle, trust: Trust, current: Validators): Signed {
+  return findSigners(bundle.note, trust.policy, current, isOfOtherNetwork(bundle, trust));
+}
+
+function isOfOtherNetwork(bundle: Bundle, trust: Trust): boolean {
+  return trust.genesis !== undefined && !equal(trust.genesis, sha256(bundle.genesis.leaf));
+}
+
+function verifyPart(bundle: Bundle, trust: Trust, signed: Signed, openings?: Uint8Array): Verified {
+  const { head, validators, earlierEpoch } = signed;
   const genesis = sha256(bundle.genesis.leaf);
-  const isForeign = trust.genesis !== undefined && !equal(trust.genesis, genesis);
-  const { head, validators, earlierEpoch } = findSigners(bundle.note, trust.policy, current, isForeign);
   const { origin, network, isWaived } = readLeafOf(
     "genesis",
     verifyInclusion(head, { ...bundle.genesis, index: 0 }, "the genesis"),
   );
-  if (isForeign || origin !== head.origin) refuseNetwork();
+  if (isOfOtherNetwork(bundle, trust) || origin !== head.origin) refuseNetwork();
   const admitted = readLeafOf("membership", verifyInclusion(head, bundle.author, "the author's membership"));
   const { index, position, leaf, inBlock } = bundle.entry;
   verifyInclusion(head, bundle.entry, "the entry");

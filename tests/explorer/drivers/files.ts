@@ -4,7 +4,9 @@ import { openAsBlob, readFileSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { percent, type Relative, rank } from "../../../node/glasslog_explorer/files/closest.ts";
 import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
-import { compareFingerprints, describeComparison, LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
+import { compareFingerprints, LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-comparison.ts";
+import { describeComparison, loadFingerprints } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
+import { findReferences } from "../../../node/glasslog_explorer/files/configuration.ts";
 import { FormulaDetector } from "../../../node/glasslog_explorer/files/formula-matrices.ts";
 import { computeDigests, computeSha256 } from "../../../node/glasslog_explorer/files/digests.ts";
 import { computeFingerprint } from "../../../node/glasslog_explorer/files/fingerprint.ts";
@@ -34,7 +36,7 @@ interface Question {
   folder?: string;
   policy?: string;
   coverage?: Partial<Coverage>;
-  limits?: Partial<typeof LIMITS>;
+  limits?: Partial<typeof LIMITS> & { loaded?: number };
   /** Equal and compared sign bits: of each model's tensors, and of a single share. */
   models?: Record<string, [number, number]>[];
   counts?: [number, number];
@@ -71,6 +73,7 @@ function makeFinder(question: Question): Finder {
     },
     entry: async () => null,
     publisher: async () => null,
+    completeDigest: undefined as never,
     log: undefined as never,
     withheld: { met: [] } as never,
     searchNames: () => ({ next: async () => [], hasMore: false, listed: 0 }),
@@ -108,6 +111,8 @@ const ANSWERS = {
 
   signs: take,
 
+  references: async (question: Question) => findReferences(await open(question)),
+
   rank({ models = [] }: Question) {
     const members = models.map((model) => {
       const placed = new Map(Object.entries(model).map(([tensor, [equal, bits]]) => [tensor, { equal, bits }]));
@@ -120,8 +125,8 @@ const ANSWERS = {
   percent: ({ counts: [equal, bits] = [0, 0] }: Question) => percent({ equal, bits }),
 
   async formulas(question: Question) {
-    const [formulas, given] = [new FormulaDetector(() => undefined), [] as boolean[]];
-    for (const matrix of listMatrices(question)) given.push(await formulas.give(matrix));
+    const [formulas, given] = [new FormulaDetector(), [] as boolean[]];
+    for (const matrix of listMatrices(question)) given.push(formulas.give(matrix));
     return given;
   },
 
@@ -129,7 +134,7 @@ const ANSWERS = {
   async match(question: Question) {
     const logged = listMatrices(question);
     const matching = new MatrixMatcher((await take(question)).matrices, logged);
-    await matching.compareInPlace(() => undefined);
+    matching.compareInPlace(() => undefined);
     await matching.compareMoved(() => undefined);
     return logged.map((matrix) => matching.of(matrix)).map(({ best, tries, holds }) => [best, tries, holds]);
   },
@@ -140,7 +145,8 @@ const ANSWERS = {
     const source = folderSource(question.folder ?? "");
     const finder = await openFinder(await Log.open(source, { policy: question.policy ?? "" }));
     const [described, before] = [await describeComparison(finder), source.reads.length];
-    const compared = await compareFingerprints(await take(question), finder, () => {});
+    const loaded = structuredClone(await loadFingerprints(finder, () => {}));
+    const compared = await compareFingerprints({ local: await take(question), loaded }, () => {});
     return { ...compared, described, bytes: source.reads.slice(before).reduce((sum, [, bytes]) => sum + bytes, 0) };
   },
 
@@ -148,8 +154,11 @@ const ANSWERS = {
     const [fingerprint, finder] = [await take(question), makeFinder(question)];
     const [limits, progress] = [{ ...LIMITS, ...question.limits }, [] as number[]];
     if (question.gone) rmSync(question.gone[0]);
-    const compared = await compareFingerprints(fingerprint, finder, (done, all) => progress.push(done / all), limits);
-    return { ...compared, progress, described: await describeComparison(finder, limits) };
+    const loaded = structuredClone(await loadFingerprints(finder, () => {}, limits.loaded));
+    const report = (done: number, all: number) => void progress.push(done / all);
+    const compared = await compareFingerprints({ local: fingerprint, loaded, limits }, report);
+    const described = await describeComparison(finder, limits.loaded);
+    return { ...compared, isWhole: loaded.isWhole, progress, described };
   },
 };
 

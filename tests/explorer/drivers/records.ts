@@ -1,12 +1,10 @@
 /** Write questions and verify answers as the page does, and print the results in English. */
 
 import { readFileSync } from "node:fs";
-import {
-  checkAnswer,
-  describeDataset,
-  makeQuestion,
-  TextRefusal,
-} from "../../../node/glasslog_explorer/records/index.ts";
+import { describeDataset, findAttestations } from "../../../node/glasslog_explorer/records/index.ts";
+import { readAnswer } from "../../../node/glasslog_explorer/records/question-files.ts";
+import { judgeAnswer, makeQuestions, type Question } from "../../../node/glasslog_explorer/records/questions.ts";
+import { TextRefusal } from "../../../node/glasslog_explorer/records/refusal.ts";
 import { normaliseUrl, splitWords } from "../../../node/glasslog_explorer/records/ngrams.ts";
 import { digestText, normalise } from "../../../node/glasslog_explorer/records/text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
@@ -63,11 +61,13 @@ function findAmong(entries: Entry[]): Finder {
     );
     return { entries: found.slice(0, most), hasMore: found.length > most };
   };
-  return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked, log: undefined as never, withheld: undefined as never, searchNames: unasked as never };
+  return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked, completeDigest: unasked, log: undefined as never, withheld: undefined as never, searchNames: unasked as never };
 }
 
-async function check(answer: Uint8Array, text: Text | null, finder: Finder, url?: string): Promise<unknown> {
-  const verdicts = await checkAnswer(answer, text === null ? null : readText(text), finder, url);
+async function check(data: Uint8Array, text: Text | null, finder: Finder, url = ""): Promise<unknown> {
+  const answer = readAnswer(data);
+  const attestations = await findAttestations(finder, answer.root);
+  const verdicts = judgeAnswer({ answer, text: text === null ? null : readText(text), url, ...attestations });
   return verdicts.map(({ dataset, outcome, headline, says, more }) => ({
     index: dataset.index,
     verdict: outcome,
@@ -113,7 +113,9 @@ async function answer(testCase: TestCase): Promise<unknown> {
     const log = testCase.mirror && (await Log.open(folderSource(testCase.mirror.folder), { policy: testCase.mirror.policy }));
     return { check, change }[testCase.do](fromHex(testCase.answer), testCase.text, log ? await openFinder(log) : findAmong(entries), testCase.url);
   }
-  const { name, bytes, command, notes } = makeQuestion(readText(testCase.text), entries, testCase.url);
+  const recipients = [entries.flatMap((entry) => describeDataset(entry) ?? [])];
+  const [question] = makeQuestions({ text: readText(testCase.text), url: testCase.url ?? "", recipients });
+  const { name, bytes, command, notes } = question as Question;
   const datasets = entries.map(describeDataset).map((it) => it && [it.canAnswer, it.note.name]);
   return { name, command, file: new TextDecoder().decode(bytes), notes: notes.map((note) => note.name), datasets };
 }
