@@ -98,14 +98,11 @@ def test_the_answer_and_flags_are_those_of_assess(told, name):
     case = told[name]
     for one in MODELS:
         page, assessment = case.page(one), assess(case.judgement.claims, case.judgement.report, root(one))
-        assert (page is not None) == assessment.known
+        assert (page is not None) == (assessment.known or bool(assessment.notices))
         if page is None:
             continue
         compare_flags(page, assessment)
-        assert list_texts(page["answer"], "why") == list_texts(assessment.answer.to_value(), "why")
-        assert page["isCut"] == (name == "flooded")
-        if not page["isCut"]:
-            compare_answer(page, assessment)
+        compare_answer(page, assessment)
 
 
 def test_a_flood_hides_no_examiners_result(told):

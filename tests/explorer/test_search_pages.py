@@ -110,7 +110,9 @@ def test_every_result_shows_a_withdrawal(reader: Reader, site: Host) -> None:
     assert filters(reader) == ["All 1", "Models 1", "Flagged 1"]
     reader.go("search/82m")
     reader.page.get_by_role("button", name="Search file names").click()
-    expect(reader.page.locator(".entries:not(.rows) .tag.contradicts")).to_have_text(["WITHDRAWN"] * 2)
+    expect(reader.page.locator(".entries:not(.rows) .tag.contradicts")).to_have_text(
+        ["WITHDRAWN"] * 3
+    )  # the model, its release and its withdrawal
 
 
 def test_checkpoints_hide_no_release_and_counts_say_when_they_are_lower_bounds(reader: Reader, site: Host) -> None:

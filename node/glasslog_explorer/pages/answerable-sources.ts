@@ -1,6 +1,6 @@
 /** Point from a dataset that cannot be searched for a text, such as one of tokens, to its answerable sources (D35). */
 
-import { type Artifact, artifactOf, readArtifactClaim } from "../claims/artifact.ts";
+import { type Artifact, artifactOf, readArtifactClaim, toArtifactRef } from "../claims/artifact.ts";
 import { Claims } from "../claims/claim-lookup.ts";
 import { truncate } from "../claims/formatting.ts";
 import { trace } from "../claims/lineage.ts";
@@ -10,8 +10,9 @@ import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 import { aside, list, notice, paragraph } from "./components.ts";
-import { type Child, element } from "./dom.ts";
+import { type Child, element, joined } from "./dom.ts";
 import { href } from "./routes.ts";
+import { showWork } from "./status.ts";
 
 /** Render links to the nearest answerable sources; nothing if the dataset itself is answerable, or if none is. */
 export async function showAnswerableSources(finder: Finder, entry: Entry | null): Promise<Child> {
@@ -34,9 +35,13 @@ export async function showAnswerableSources(finder: Finder, entry: Entry | null)
       if (!source || seen.has(keyOf(edge.source, source.author))) continue;
       seen.add(keyOf(edge.source, source.author));
       const found = await readAnswerable(source.entry);
-      const label = found && say("site.dataset.answerable.ask", { name: truncate(found.name), author: found.author });
-      if (found) links.push(element("a", { href: href("text", found.index) }, label));
-      else derived.add(keyOf(edge.source, source.author));
+      if (!found) {
+        derived.add(keyOf(edge.source, source.author));
+        continue;
+      }
+      const label = say("site.dataset.answerable.ask", { name: truncate(found.name), author: found.author });
+      const work = await showWork({ finder }, toArtifactRef(edge.source));
+      links.push(joined([work, element("a", { href: href("text", found.index) }, label)], " · "));
     }
   }
   if (!links.length) return null;
