@@ -79,16 +79,14 @@ function hashForPolicy(text: string): string {
 }
 
 async function makePage(): Promise<string> {
-  const worker = await bundle("pages/worker.ts", { format: "iife", minify: true });
-  const define = {
-    WORKER_CODE: JSON.stringify(worker.code),
-    TRANSLATIONS: JSON.stringify(collectSentences()),
-  };
-  const script = await bundle("pages/main.ts", { format: "iife", minify: true, define });
+  // The script is a function, so that it can give its own source to a worker, which needs no translations.
+  const banner = { js: '(function run(TRANSLATIONS){const WORKER_CODE="("+run+")()";' };
+  const footer = { js: `})(${JSON.stringify(collectSentences())});` };
+  const script = await bundle("pages/start.ts", { format: "iife", minify: true, banner, footer });
   const loader = await packScript(script.code);
   const style = await bundle("pages/page.css", { minify: true });
   const parts: Record<string, string> = {
-    LICENCES: describeLicences(script, worker),
+    LICENCES: describeLicences(script),
     SCRIPT: loader.code,
     SCRIPT_HASHES: [loader, script].map(({ code }) => hashForPolicy(code)).join(" "),
     STYLE: style.code,

@@ -145,7 +145,7 @@ def test_defect_replaced_config_and_added_code(visitor: Reader, published: Publi
     differences = {"config.json": "Changed", "modeling.py": "Extra", "__init__.py": "Missing"}
     assert list(read_table(visitor).items())[:3] == list(differences.items())
     assert read_table(visitor) == ALL_SAME | differences
-    expect(visitor.page.locator("[data-verdict].flagged h2")).to_contain_text("These files differ from “plain@1”")
+    expect(visitor.page.locator("[data-verdict].flagged h2")).to_contain_text("These files differ from “plain@2”")
     assert "All 2 tensors of its weights are identical" in visitor.told
     assert "A file of this type can run code." in visitor.told
 

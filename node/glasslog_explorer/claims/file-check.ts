@@ -360,7 +360,7 @@ function listFileDoubts({ contents, rows, weights }: Compared, local: LocalFiles
   // The lineage and the withdrawals are about the content root, so it must be that of these files.
   const isRootKnown = reading === undefined && (contentRoot === undefined || !!weights || isVariant);
   const respelled = rows?.find(({ isRespelled }) => isRespelled);
-  const doubts = [...(local.doubts ?? [])];
+  const doubts = [...local.doubts];
   if (!isRootKnown) doubts.push(say("site.check.no-root"));
   if (respelled) doubts.push(say("site.check.doubt.spelling", { name: respelled.name }));
   return doubts;

@@ -18,7 +18,7 @@ export interface LocalFiles extends FileDigests {
   /** The file `model.sig` is a Sigstore bundle. */
   hasSignature: boolean;
   /** Why the page cannot verify these files even if they match, such as a reference in their configuration. */
-  doubts?: Sentence[];
+  doubts: Sentence[];
   /** Set the `sha256` of these files, where it is not yet known. */
   addSha256(files: readonly FileDigest[]): Promise<void>;
 }

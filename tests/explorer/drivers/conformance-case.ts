@@ -24,6 +24,7 @@ function judge(undetermined: Reason[], verify: () => string): string {
 
 /** Read a folder as the page does when it is dropped. */
 async function readFolder(input: string): Promise<LocalFiles> {
+  const { findReferences } = await import("../../../node/glasslog_explorer/files/configuration.ts");
   const { computeDigests, computeSha256 } = await import("../../../node/glasslog_explorer/files/digests.ts");
   const { hasSignature, selectFiles } = await import("../../../node/glasslog_explorer/files/folder.ts");
   const { readProof } = await import("../../../node/glasslog_explorer/files/proof.ts");
@@ -34,6 +35,7 @@ async function readFolder(input: string): Promise<LocalFiles> {
   return {
     ...(await computeDigests(files, () => {})),
     isFolder: true,
+    doubts: await findReferences(files),
     hasSignature: await hasSignature(files),
     proof: proof && (await readProof(proof)),
     async addSha256(wanted) {
