@@ -64,13 +64,17 @@ class Site:
 
     def release(self, folder, name, version):
         """Log a folder's model attestation and its release, and return both."""
+        statements = self.attest(folder, name, version)
+        self.log.add(LAB, *statements)
+        return statements
+
+    def attest(self, folder, name, version):
         model = make_model(measure(folder, threads=1), name=name, license="MIT")
         attested = make_model_attestation(model)[0]
         cited = Resource(digest={STATEMENT: statement_id(attested)})
         fields = {"model": cited, "license": "MIT", "placed": "2027-02-01", "access": "weights"}
         release = Release(purl=f"pkg:generic/{name}@{version}", version=version, **fields)
         released = release.statement(Subject(name, model.content_root.digest))
-        self.log.add(LAB, attested, released)
         return attested, released
 
     def pin(self, folder, name, **fields):
@@ -127,6 +131,20 @@ def test_a_second_drop_in_the_same_tab_sees_a_withdrawal(reader, logged, model):
         assert (read_word(reader), read_verdict(reader)) == ("REFUSED", "withdrawn")
         assert_agrees(reader, logged.verify(model))
         assert read_time(reader) != before
+
+
+@pytest.mark.parametrize(("number", "word"), [(1, "VERIFIED"), (2, "UNDETERMINED")], ids=["in order", "gap"])
+def test_a_release_after_an_entry_that_its_sponsor_left_out_is_not_verified(reader, logged, model, number, word):
+    publisher = logged.log.admit("acme", LAB)
+    attested, released = logged.attest(model, "m", "1")
+    logged.log.relay(publisher, attested)
+    logged.log.relay(publisher, released, seq=number)
+    with host(logged.export()) as served:
+        reader.open(served.address, "file")
+        choose_folder(reader, model)
+        assert read_word(reader) == word
+        command = logged.verify(model, "--publisher", publisher.name)
+        assert (command.word == "VERIFIED") == (word == "VERIFIED")
 
 
 def test_a_tab_that_stays_open_has_the_commands_limit_on_the_checkpoints_age(reader, address, model):
@@ -338,17 +356,17 @@ def test_on_a_generated_log_the_page_has_the_commands_word_name_and_objections(b
     oracle = Oracle(generated.record)
     site, policy = generated.write(tmp_path)
     write_page(generated.world, site)
-    # The explorer does not check a publisher's sequence numbers (specs/reference/explorer.md).
     has_gap = len(CreditedLog(close_gaps(generated.record)).attestations) != len(oracle.log.attestations)
-    releases = [release for release in oracle.releases if release.is_by_member or not has_gap]
     with host(site) as served, read(browser) as reader:
-        for release in Random(seed).sample(releases, min(RELEASES_PER_LOG, len(releases))):
+        for release in Random(seed).sample(oracle.releases, min(RELEASES_PER_LOG, len(oracle.releases))):
             folder = get_download(release.body.contents.download).write(tmp_path / "downloads")
             author = release.author
             command = run_verify(folder, "--publisher", author, "--log", site, "--max-age", NEVER_STALE, policy=policy)
             reader.open(served.address, f"file/{oracle.log.find_model(release).entry.id.hex()}/{author}")
             choose_folder(reader, folder)
             expect(reader.page.locator(".pending")).to_have_count(0)
+            if has_gap and not release.is_by_member and read_word(reader) == "UNDETERMINED":
+                continue  # the page leaves a publisher with a gap in its sequence to the command
             assert_agrees(reader, command)
             if command.word == "VERIFIED":
                 shown = [each for each in command.value["objections"] if each["code"] not in NOT_BELOW_THE_VERDICT]

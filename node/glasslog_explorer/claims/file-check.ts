@@ -30,6 +30,7 @@ import {
 import { Claims } from "./claim-lookup.ts";
 import { checkAge } from "./copy-age.ts";
 import { nameEntry } from "./declared-bases.ts";
+import { isInSequence } from "./envelope-sequence.ts";
 import { compareDigests, findBinding } from "./file-listing.ts";
 import { identify } from "./identify.ts";
 import { listEarlierOfVersion, listReleasesOf } from "./logged-releases.ts";
@@ -349,6 +350,7 @@ export async function judgeApproval(
   const { refusals, isComplete } = await readRefusals(claims, claims.log, approval, trustedAs);
   if (refusals.length) return { verdict: weighWithheld(claims, "refused"), doubts: [] };
   const all = [...doubts, ...listLogDoubts(claims, !isComplete)];
+  if (!(await isInSequence(claims, approval))) all.push(say("site.check.doubt.sequence"));
   return { verdict: all.length ? "unsure" : "same", doubts: all };
 }
 

@@ -18,6 +18,7 @@ import { readTlogProof } from "../verifier/tlog-proof.ts";
 import { Tree } from "../verifier/tree.ts";
 import { type Claim, flatMapAsync, readClaim } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
+import { isInSequence } from "./envelope-sequence.ts";
 import {
   describeRemarks,
   judgeApproval,
@@ -143,6 +144,7 @@ async function judgeEntry(finder: Finder, entry: CreditedEntry | null, index: nu
   const objections = claim ? await listOwnObjections(claims, claim) : [];
   const warnings = await flatMapAsync(objections, (each) => toFlags(claims, each));
   const doubts = listLogDoubts(claims);
+  if (claim && !(await isInSequence(claims, claim))) doubts.push(say("site.check.doubt.sequence"));
   let word: Word = WORDS[weighWithheld(claims, judgeRefusals(objections))];
   if (word === "verified" && doubts.length) word = "undetermined";
   return {
