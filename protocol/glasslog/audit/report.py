@@ -63,7 +63,7 @@ RULES: dict[str, AuditRule] = {
         ("AUDIT-23", "the certificates of two copies must not conflict", "A4, A14, A16"),
         ("AUDIT-24", "stored approvals must be by a quorum, and for the logged reconfiguration", "Y7, Y8"),
         ("AUDIT-25", "a reconfiguration must extend the previous height, and commit to the next members", "Y2, Y8"),
-        ("AUDIT-26", "f + 1 validators must confirm the stub of every withheld entry", "WH3, WH7"),
+        ("AUDIT-26", "the stub of every withheld entry must have a confirmed notice", "WH3, WH7"),
         ("AUDIT-27", "a stub and its notices must describe the entry that another copy has", "WH2, WH7"),
     )
 }
