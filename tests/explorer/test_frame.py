@@ -9,6 +9,7 @@ from playwright.sync_api import Browser, expect
 
 from explorer import screenshots
 from explorer.browser import Host, Reader, host, read
+from explorer.shown_works import read_row
 from explorer.sites import DATASET, MODEL, host_mirror, tell, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog_explorer.page import BUILT
@@ -112,17 +113,15 @@ def test_a_datasets_cards_have_values_and_gaps(reader: Reader, site: Host) -> No
     assert reader.page.locator(".notice.flagged").count() == 0
 
 
-def test_a_withdrawal_is_amber_wherever_the_dataset_is_shown(reader: Reader, withdrawn: tuple[Story, Path]) -> None:
+def test_a_withdrawal_is_red_wherever_the_dataset_is_shown(reader: Reader, withdrawn: tuple[Story, Path]) -> None:
     story, folder = withdrawn
     with host(folder) as site:
-        reader.open(site.address)
-        for place in (DATASET, f"entry/{story.indices['corpus']}"):
-            reader.go(place)
-            assert f"{LAB} withdrew “corpus”" in reader.page.locator(".notice.flagged").inner_text(), place
+        reader.open(site.address, DATASET)
+        assert f"{LAB} withdrew “corpus”" in read_row(reader, "why")
         for place in (f"lab/{LAB}", f"entry/{story.indices['corpus']}"):
             reader.go(place)
             row = reader.page.locator("li", has=reader.page.get_by_role("link", name="corpus", exact=True)).first
-            assert row.locator(".tag.flagged").all_inner_texts() == ["Withdrawn"], place
+            assert row.locator(".tag.contradicts").all_inner_texts() == ["WITHDRAWN"], place
 
 
 def test_only_verified_signatures_are_drawn_as_such(reader: Reader, withdrawn: tuple[Story, Path]) -> None:

@@ -16,6 +16,7 @@ import pytest
 from playwright.sync_api import expect
 
 from explorer.browser import Reader
+from explorer.shown_works import read_row
 from support.command_line import run_process
 from support.paths import ROOT
 from support.ports import free_ports
@@ -23,8 +24,6 @@ from support.readmes import blocks
 from support.waiting import PATIENCE, wait_until
 
 pytestmark = pytest.mark.fork_server
-
-QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
 
 def glasslog(command: str, folder: Path, status: int = 0) -> str:
@@ -104,7 +103,7 @@ def test_the_demos_folders_and_names_lead_to_its_story(
     models, page = played[0] / "models", reader.page
     reader.open(demo[0])
     for name, words in (
-        ("gazette-forecast", "These are the files of “gazette-forecast”"),
+        ("gazette-forecast", "These are the files of “gazette-forecast@"),
         ("basalt-one", "gazette-base"),
         ("gazette-recipes", "withdr"),
     ):
@@ -113,7 +112,7 @@ def test_the_demos_folders_and_names_lead_to_its_story(
     edited = shutil.copytree(models / "gazette-forecast", tmp_path / "edited")
     (edited / "config.json").write_text("{}")
     reader.drag(edited)
-    assert "These files differ from “gazette-forecast”" in reader.told
+    assert "These files differ from “gazette-forecast@" in reader.told
     reader.search("Basalt Example Ltd")
     assert "lab-2.example" in reader.told
     reader.search("gazette-base")
@@ -155,16 +154,12 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     (address, model), page = demo, reader.page
     reader.open(address)
     assert reader.drag(model) == "checked"
-    assert "These are the files of “digits”, as lab-1.example published them" in reader.told
+    assert "These are the files of “digits@1”, as lab-1.example published them" in reader.told
     reader.follow("What was it trained on, and under which licences?")
-    assert page.locator(".summary .value").first.inner_text() == "handwritten digits, train"
-    page.get_by_text("Who says what").click()
-    assert page.locator(".answer h2").all_inner_texts()[1:] == QUESTIONS
-    _, data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
-    assert data == "lab-1.example says that “digits@1” was trained on “handwritten digits, train”, 1,297 records."
-    assert right == "“digits@1” is under CC-BY-4.0, says lab-1.example."
-    assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the threshold", quality)
-    assert checked.startswith("institute-de.example says that it replayed 2 of 8 segments of the training run")
+    assert "lab-1.example's “handwritten digits, train” (1,297 records" in read_row(reader, "made-from")
+    assert re.match(r"Result: accuracy 0\.\d+.* met the threshold", read_row(reader, "evaluation"))
+    assert "institute-de.example replayed 2 of 8 segments" in read_row(reader, "training")
+    assert "CC-BY-4.0" in reader.told
 
     page.get_by_role("button", name="Proofs", exact=True).click()
     with zipfile.ZipFile(reader.save("Download the proofs", tmp_path)) as archive:

@@ -97,7 +97,7 @@ def test_what_the_commands_print_is_found(reader: Reader, tmp_path: Path, name: 
 @pytest.mark.parametrize("locale", ["en", "de", "fr", "ja", "pt", "ar"])
 def test_the_names_in_an_answer_are_found_in_every_language(browser: Browser, site: Host, locale: str) -> None:
     with read(browser, locale=locale) as reader:
-        reader.open(site.address, MODEL)
+        reader.open(site.address, "about")
         named = read_names(reader, MODEL)
         assert {name_work(address) for address, _ in named} >= {root("base").hex(), root("corpus").hex()}
         for address, name in sorted(named):

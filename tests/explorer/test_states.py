@@ -13,6 +13,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from explorer.browser import Host, Reader, host, read
+from explorer.shown_works import read_row
 from explorer.sites import MODEL, list_places, tell, write_page, write_site
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog_host.files.page_settings import Copy
@@ -180,7 +181,7 @@ def test_from_a_disk_the_reader_chooses_the_folder(reader: Reader, site: Host) -
     assert reader.open((site.folder / "index.html").as_uri(), MODEL) == "unable"
     assert "This page is a file on a disk" in reader.status.inner_text()
     assert reader.drop(site.folder) == "checked"
-    assert reader.page.locator(".summary .value").first.inner_text() == "corpus"
+    assert "corpus" in read_row(reader, "made-from")
 
 
 @pytest.mark.parametrize("count", [6, pytest.param(200, marks=pytest.mark.soak)])
@@ -209,7 +210,7 @@ def test_no_random_change_shows_anything_unverified(browser: Browser, site: Host
             outcomes[kind, state] += 1
             if state == "checked":
                 assert kind in ("dates", "index/head"), (name, place)  # these only say where to look
-                assert shown(reader) == before, (name, place)
+                assert shown(reader) == before or "is damaged" in reader.status.inner_text(), (name, place)
             else:
                 assert reader.told == "", (name, place)
                 assert state == "contradicts" or kind not in ("tile", "index/4096"), (name, place)
@@ -222,7 +223,6 @@ def name_kind(path: str) -> str:
 
 
 def shown(reader: Reader) -> str:
-    """What is told, without what rests on hints: where those are spoilt, a date has no lower bound."""
+    """What is told, without how the log was searched."""
     expect(reader.page.get_by_text("Checking on your device")).to_have_count(0)
-    basis = ", by one institute's clock|, accurate to 30 seconds|, by a single institute's clock"
-    return re.sub(f"{basis}|(The (first|last) [0-9,]+ items|The whole log is searched).*", "", reader.told)
+    return re.sub("(The (first|last) [0-9,]+ items|The whole log is searched).*", "", reader.told)

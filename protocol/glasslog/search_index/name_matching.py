@@ -58,7 +58,7 @@ class NameQuery:
     def _title(self) -> NameQuery | None:
         """Free text as ``NAME@VERSION``, as commands and pages print a model; None if it has no version."""
         found = _TITLE.fullmatch(self.path)
-        if self.is_reference or self.version or found is None:
+        if self.is_reference or found is None:
             return None
         version = found[2].strip(_WRAPPING).lower()
         if not version:
@@ -90,12 +90,12 @@ class NameQuery:
         return grade <= (Grade.EXACT if self.is_reference else Grade.INFIX)
 
     def _is_exact(self, named: Named) -> bool:
-        if any(self._is_same(parse_query(name), named.version) for name in named.names):
-            return True
-        return self._title is not None and self._title._is_exact(named)
+        readings = [self] if self._title is None else [self, self._title]
+        stated = [parse_query(name) for name in named.names]
+        return any(reading.is_same(name, named.version) for reading in readings for name in stated)
 
-    def _is_same(self, stated: NameQuery, attested: str) -> bool:
-        """``attested`` is the attestation's own version, which its package URL need not repeat."""
+    def is_same(self, stated: NameQuery, attested: str) -> bool:
+        """Return whether a stated name is this one. ``attested`` is the version that its attestation has besides."""
         short, long = sorted([self.version, stated.version], key=len)
         is_commit = bool(_COMMIT.fullmatch(short) and _COMMIT.fullmatch(long)) and long.startswith(short)
         return (
