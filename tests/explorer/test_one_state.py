@@ -250,6 +250,7 @@ def test_every_page_shows_the_state_and_name_that_the_commands_give(reader, tmp_
     assert {page for page, _ in seen} >= {"", "wall", "list", "lab", "search", "entry", "model"}
 
 
+@pytest.mark.journey(cases=["recent"])
 @pytest.mark.parametrize("age", [MINUTE, WEEK], ids=["recent", "old"])
 def test_a_log_with_one_of_each_case_has_the_commands_states_at_any_age(reader, tmp_path, monkeypatch, age):
     faults, seen = crawl(reader, StateLog().world, tmp_path, age, monkeypatch)

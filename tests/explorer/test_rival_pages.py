@@ -102,7 +102,10 @@ def test_the_answer_and_flags_are_those_of_assess(told, name):
         if page is None:
             continue
         compare_flags(page, assessment)
-        compare_answer(page, assessment)
+        assert list_texts(page["answer"], "why") == list_texts(assessment.answer.to_value(), "why")
+        assert page["isCut"] == (name == "flooded")
+        if not page["isCut"]:
+            compare_answer(page, assessment)
 
 
 def test_a_flood_hides_no_examiners_result(told):

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from explorer.browser import Host, Reader, host, read
-from explorer.shown_works import list_names
+from explorer.shown_works import list_works
 from explorer.sites import tell, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.predicates.dataset import OverlapIndex
@@ -44,9 +44,9 @@ def test_a_chat_model_lists_its_stages_with_their_raw_sources(reader: Reader, se
     runs = ("pre", "mix", MARKUP, "anneal-1", "anneal-2", "sft")
     assert stages.locator("h3").all_inner_texts() == [f"Stage {at}: {name}" for at, name in enumerate(runs, 1)]
     steps, data, raw, _ = stages.first.locator("dd").all()
-    assert (steps.inner_text(), list_names(data.locator(".work"))) == (
+    assert (steps.inner_text(), list_works(data)) == (
         "70 steps",
-        ["web-tokens", "books-tokens"],
+        ["web-tokens NOT FLAGGED", "books-tokens NOT FLAGGED"],
     )
     assert raw.locator("li").all_inner_texts() == [
         "web-raw@2026-10 NOT FLAGGED · crawled · CC-BY-4.0",

@@ -40,7 +40,7 @@ import { listWeightFiles } from "./files-digest.ts";
 import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 
 /** The most entries that one look-up reads. Each may cost an entry bundle. */
-const HITS_MAX = 32;
+export const HITS_MAX = 32;
 /** The same limit for one author on whom an answer relies. */
 const RELIED_HITS_MAX = 256;
 /** The types by which a validator can flag another author's work. */

@@ -5,7 +5,7 @@
 
 import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
 import { type Claim, distinct, flatMapAsync, isAbout, isDisowned, prioritize, TENSORS, weightsOf } from "./claim.ts";
-import type { Claims } from "./claim-lookup.ts";
+import { type Claims, HITS_MAX } from "./claim-lookup.ts";
 import { findWork, includesWork, isSameRoot, type LoggedWork, nameEntry, toWork } from "./declared-bases.ts";
 import {
   type AnyFinding,
@@ -248,7 +248,11 @@ class Weighing {
   /** Keep every result that can count, and each other author's first ones, of which accusations come first. */
   #limitQuoted<T extends Result>(results: readonly T[], author: string | undefined): T[] {
     const quoted = prioritize(results, isAccusing).filter((result) => !canCount(result, author));
-    const beyond = [...Map.groupBy(quoted, (result) => result.author).values()].flatMap((own) => own.slice(QUOTED_MAX));
+    const byAuthor = [...Map.groupBy(quoted, (result) => result.author).values()];
+    const beyond = byAuthor.flatMap((own) => own.slice(QUOTED_MAX));
+    // An answer counts these results, and its page must say so if a look-up may not have found them all.
+    const mayHaveMore = byAuthor.some((own) => own.length >= HITS_MAX);
+    if (mayHaveMore && !this.#options.onlyDiverged) this.#claims.cut({ mayHideFlags: false });
     for (const { index } of beyond) this.#results.unread.add(index);
     return results.filter((result) => !beyond.includes(result));
   }
