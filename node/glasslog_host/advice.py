@@ -266,3 +266,8 @@ def python_interface[**P, T](renamed: Mapping[str, str] | None = None) -> Callab
         return call
 
     return decorate
+
+
+def remove_waivers(fact: str) -> str:
+    """Return the findings of the check before submission without their waivers, for a command that takes none."""
+    return re.sub(f" {_WAIVER}", "", fact)

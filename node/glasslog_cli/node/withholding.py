@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable
 from contextlib import closing
@@ -19,6 +18,7 @@ from glasslog.ledger.entry import STATEMENT_START
 from glasslog.ledger.stub import STUB_START, Stub, read_stub
 from glasslog.withholding.notices import NOTICE_MARK, Action, Notice, make_notice, read_notice
 from glasslog_cli.node.client import NodeClient, connect_admin, is_unsent
+from glasslog_host.advice import remove_waivers
 from glasslog_host.errors import OperatingError, TemporaryError, refuse
 from glasslog_host.files.genesis_file import load_genesis
 from glasslog_host.http.client_errors import NO_ANSWER, ClientError
@@ -146,7 +146,7 @@ def _log_notice(node: NodeClient, statement: bytes, after: int) -> int:
         node.submit(statement, "application/cbor-seq", key)
     except ClientError as error:
         if error.code.startswith("GATE-"):
-            fact = re.sub(r" \[--waive \w+\]", "", error.fact)  # this command has no such option
+            fact = remove_waivers(error.fact)
             raise OperatingError(error.code, fact, "give a reference without it, such as the case number") from error
         raise
     try:
