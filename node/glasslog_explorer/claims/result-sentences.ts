@@ -41,7 +41,7 @@ export function describeLink(finding: WeighedFinding): Sentence {
   if (link)
     return joinSentences(link.headline, link.figure && say("finding.figure", { figure: link.figure }), ...link.caveats);
   const caveat = finding.test === "weight-watermark" && say("finding.weights.caveats");
-  return joinSentences(say("headline.result.linked", namePair(finding)), caveat);
+  return joinSentences(say("weighed.result.linked", namePair(finding)), caveat);
 }
 
 /** Return what a replay's author says. An examiner's numbers are those of the segments in the log. */
@@ -84,7 +84,7 @@ export function explainReplay(replay: WeighedReplay): Sentence {
 /** Return the sentence that marks a result as being about earlier weights of the model's name, if it is. */
 export function markFormer(results: WeighedResults, { claim }: WeighedResult): Sentence | undefined {
   const former = results.former.get(claim.index);
-  return former && say("headline.former", { model: nameSide(former), digest: artifactKey(former).slice(0, 16) });
+  return former && say("weighed.former", { model: nameSide(former), digest: artifactKey(former).slice(0, 16) });
 }
 
 function nameFault({ claim }: WeighedFinding): string {
@@ -96,5 +96,5 @@ export function explainWeight(result: WeighedResult): Sentence | undefined {
   if (result.weight === "counts") return undefined;
   const fault = "run" in result ? result.fault : nameFault(result);
   const reason = result.weight === "faulty" ? ["faulty", fault].join(".") : result.weight;
-  return say(`headline.discounted.${reason}`, { author: result.claim.author });
+  return say(`weighed.discounted.${reason}`, { author: result.claim.author });
 }

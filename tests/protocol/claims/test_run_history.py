@@ -304,7 +304,7 @@ def test_a_divergence_counts_only_against_the_releases_to_which_its_segment_led(
     assert found.objections == {"replay-diverged" if counts else "related-result"}
     expected = ("contradictory", "flagged") if counts else ("consistent", "not-flagged")
     assert (found.result, found.assessed.answer.state) == expected
-    assert (say("headline.discounted.elsewhere") in read_rows(found.assessed.answer)) != counts
+    assert (say("weighed.discounted.elsewhere") in read_rows(found.assessed.answer)) != counts
 
 
 def test_a_later_segment_that_cannot_be_replayed_changes_no_earlier_release():

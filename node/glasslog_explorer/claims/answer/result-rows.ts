@@ -107,9 +107,9 @@ export class ResultRows {
       const reason = explainWeight(test) ?? say("answer.test.flags-other", { name: this.#names.name(test.later) });
       sentences = [...this.#describeLink(test), reason];
     } else if (test.outcome === "not-linked" || test.outcome === "unable") {
-      sentences = [say(`headline.result.${test.outcome}`, values)];
+      sentences = [say(`weighed.result.${test.outcome}`, values)];
     } else {
-      sentences = [say("headline.result.inconclusive", values)];
+      sentences = [say("weighed.result.inconclusive", values)];
     }
     return makeItem([...sentences, ...this.#markFormer(test), ...listCaveats(test)], [test.claim.index]);
   }
@@ -145,10 +145,10 @@ export class ResultRows {
     let sentences: Sentence[];
     if (claim.kind !== "finding:v1") {
       const result = ["linked", "not-linked", "unable"].includes(outcome) ? outcome : "inconclusive";
-      const reason = explainWeight(finding) ?? say("headline.discounted.party");
-      sentences = [say(`headline.result.${result}`, values), reason, ...listCaveats(finding)];
+      const reason = explainWeight(finding) ?? say("weighed.discounted.party");
+      sentences = [say(`weighed.result.${result}`, values), reason, ...listCaveats(finding)];
     } else if (outcome !== "inconclusive") {
-      sentences = [say(`headline.ungraded.${outcome}`, values)];
+      sentences = [say(`weighed.ungraded.${outcome}`, values)];
     } else {
       // An accusation or a refusal has its words in the limitations.
       const quotation = { author: claim.author, text: truncate(claim.predicate.limitations, QUOTED_MAX) };

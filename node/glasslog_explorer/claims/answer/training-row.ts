@@ -103,7 +103,7 @@ export class TrainingRow {
       sentences.push(this.#describeGap(run, gap.seam));
       indices.push(gap.segment.index);
     }
-    if (others.length > 0) sentences.push(say("headline.break.others", { count: others.length }));
+    if (others.length > 0) sentences.push(say("weighed.break.others", { count: others.length }));
     return makeItem([...this.#locate(run, sentences), say("answer.gap.meaning")], indices);
   }
 

@@ -69,6 +69,6 @@ def _add_weight(claims: Claims, test: Examination, link: WeighedFinding) -> Exam
     if link.weight is Weight.COUNTS:
         test = replace(test, flagged=link.later.digest, headline=describe_link(claims, link)[0])
         if link.earlier is link.suspect:  # otherwise a reader would blame the tested work
-            remarks = [say("headline.link.first", **name_pair(link))]
+            remarks = [say("weighed.link.first", **name_pair(link))]
     brief = " ".join([test.brief, *remarks])
     return replace(test, brief=brief, caveats=(*remarks, *test.caveats), remarks=tuple(remarks))

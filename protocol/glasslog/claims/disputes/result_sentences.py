@@ -83,7 +83,7 @@ def describe_sample(claim: Claim[Replay], total: int, reproduced: int | None = N
 def mark_former(results: WeighedResults, result: WeighedFinding | WeighedReplay) -> list[str]:
     """Return the sentence that marks a result as being about earlier weights of the model's name, if it is."""
     former = results.former.get(result.claim.index)
-    return [] if former is None else [say("headline.former", model=name_work(former), digest=former.digest.hex()[:16])]
+    return [] if former is None else [say("weighed.former", model=name_work(former), digest=former.digest.hex()[:16])]
 
 
 def explain_weight(result: WeighedFinding | WeighedReplay) -> list[str]:
@@ -96,4 +96,4 @@ def explain_weight(result: WeighedFinding | WeighedReplay) -> list[str]:
             reason += f".{result.fault or 'segment'}"
         else:
             reason += ".files" if has_other_files(result.claim) else ".key"
-    return [say(f"headline.discounted.{reason}", author=result.claim.author)]
+    return [say(f"weighed.discounted.{reason}", author=result.claim.author)]

@@ -645,7 +645,7 @@ class _Walk:
         elif disowned := [each for each in entered if each.disowned_at is not None and each.author == author]:
             fact = say("lineage.missing.disowned", author=disowned[0].author, **values)
         elif not author and any(map(everyone.counts, entered)):  # a validator only dated the weights
-            fact = say("headline.unclaimed", model=values["digest"]).removesuffix(".")
+            fact = say("weighed.unclaimed", model=values["digest"]).removesuffix(".")
         elif any(map(everyone.counts, entered)):
             fact = say("lineage.missing.uncited", author=author, **values)
         elif entered and entered[0].disowned_at is not None:

@@ -137,9 +137,9 @@ class ResultRows:
             reason = explain_weight(test) or [say("answer.test.flags-other", name=self._names.name(test.later))]
             sentences = [*self._describe_link(test), *reason]
         elif test.outcome in ("not-linked", "unable"):
-            sentences = [say(f"headline.result.{test.outcome}", **values)]
+            sentences = [say(f"weighed.result.{test.outcome}", **values)]
         else:
-            sentences = [say("headline.result.inconclusive", **values)]
+            sentences = [say("weighed.result.inconclusive", **values)]
         return make_item([*sentences, *self._mark_former(test), *self._list_caveats(test)], [test.claim.index])
 
     # --- what is only somebody's word ---
@@ -170,10 +170,10 @@ class ResultRows:
         predicate = finding.claim.predicate
         if not isinstance(predicate, Finding):
             outcome = finding.outcome if finding.outcome in ("linked", "not-linked", "unable") else "inconclusive"
-            reason = explain_weight(finding) or [say("headline.discounted.party")]
-            sentences = [say(f"headline.result.{outcome}", **values), *reason, *self._list_caveats(finding)]
+            reason = explain_weight(finding) or [say("weighed.discounted.party")]
+            sentences = [say(f"weighed.result.{outcome}", **values), *reason, *self._list_caveats(finding)]
         elif finding.outcome != "inconclusive":
-            sentences = [say(f"headline.ungraded.{finding.outcome}", **values)]
+            sentences = [say(f"weighed.ungraded.{finding.outcome}", **values)]
         else:
             # An accusation or a refusal has its words in the limitations.
             quotation = {"author": finding.claim.author, "text": truncate(predicate.limitations, QUOTED_MAX)}

@@ -117,7 +117,7 @@ class TrainingRow:
                 sentence = say("answer.detail.gap", step=format_count(seam.step), run=name, reason=reason)
                 details.append(make_item([sentence], [segment.index]))
         if len(run.gaps) > 1:
-            sentences.append(say("headline.break.others", count=format_count(len(run.gaps) - 1)))
+            sentences.append(say("weighed.break.others", count=format_count(len(run.gaps) - 1)))
         item = make_item([*self._locate(run, sentences), say("answer.gap.meaning")], indices)
         return Candidate(run.claim.author, item, details)
 
