@@ -48,7 +48,7 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
 @pytest.mark.parametrize("page", ["README.md", "specs/start/quick-start.md"])
 def test_the_manual_quotes_what_the_demo_prints(played: tuple[Path, str], page: str) -> None:
     _, printed = played
-    quoted = next(block for block in blocks(ROOT / page, "text") if "gazette-base" in block)
+    quoted = next(block for block in blocks(ROOT / page, "text") if "basalt-one" in block)
     assert not [line for line in quoted.splitlines() if bare(line) not in bare(printed)], printed
 
 
@@ -93,7 +93,7 @@ def test_each_command_that_the_demo_suggests_works_as_typed(played: tuple[Path, 
     for command in commands:
         glasslog(command, folder, status=1 if "model assess" in command else 0)  # a lead flags the copy
     with urlopen(re.search(r"file://\S+", printed)[0]) as report:
-        assert "reports a lead that links “basalt-one”" in report.read().decode()
+        assert "reports a lead, which is not proof" in report.read().decode()
     assert len(printed.splitlines()) <= 60, "the story is short enough to read"
 
 

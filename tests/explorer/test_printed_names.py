@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser
+from playwright.sync_api import Browser, expect
 
 from explorer.browser import Host, Reader, host, read
 from explorer.sites import DATASET, MODEL, tell, write_site
@@ -34,6 +34,10 @@ def read_names(reader: Reader, place: str) -> set[tuple[str, str]]:
 def search(reader: Reader, text: str) -> set[str]:
     """Return the addresses of the works that the search finds. Its suggestions do not count."""
     assert reader.search(text) == "checked", text
+    more = reader.page.locator(".listing").get_by_role("button", name="Show more")
+    while more.count():
+        more.click()
+        expect(reader.page.get_by_text("Checking on your device")).to_have_count(0)
     links = reader.page.locator(f"{WORK_LINKS}:not(.listing > .notice *)").evaluate_all(READ_LINKS)
     return {address for address, _ in links}
 
@@ -55,7 +59,7 @@ def test_the_names_in_a_generated_logs_lists_are_found(reader: Reader, tmp_path:
         assert named
         found = {name: search(reader, name) for name in sorted({name for _, name in named})}
         for address, name in named:
-            assert name_work(address) in map(name_work, found[name]), name
+            assert name_work(address) in {name_work(each) for each in found[name]}, name
 
 
 @pytest.mark.journey(cases=["tuned-1"])

@@ -1,9 +1,12 @@
 /** The search box and the results for a name, a URL, a lab or a digest. */
 
+import { readClaim, weightsOf } from "../claims/claim.ts";
+import { Claims } from "../claims/claim-lookup.ts";
+import { nameEntry } from "../claims/declared-bases.ts";
 import { describeEntry } from "../claims/index.ts";
 import { searchUnclaimed } from "../claims/status.ts";
-import { GRADE, gradeNames, isResult, parseQuery, QUERY_MAX } from "../search/matching.ts";
-import type { CreditedEntry } from "../search/types.ts";
+import { GRADE, gradeNames, isResult, type NameQuery, parseQuery, QUERY_MAX, readNamed } from "../search/matching.ts";
+import type { CreditedEntry, Finder, NameHit, NameSearch } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
 import { isPublisherName } from "../verifier/fields.ts";
@@ -13,7 +16,7 @@ import { listByStanding } from "./entries.ts";
 import { feedFrom, groupOfPins, groupOfPublishers } from "./lists.ts";
 import { readAbbreviatedDigest, readPrintedName } from "./printed-names.ts";
 import { publisherRow } from "./publishers.ts";
-import { isPinned, type Row, SHORT_LOG, showListing } from "./results.ts";
+import { type Feed, isPinned, type Row, SHORT_LOG, showListing } from "./results.ts";
 import { goTo, href, readDigest } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
@@ -74,6 +77,25 @@ async function describeDigest(opened: Visit, digest: Uint8Array): Promise<Child>
   return [section(say("site.search.publishers"), publisher), await describeIdentity(opened, { digests: [digest] })];
 }
 
+/** A model is printed with its release's version if it has none of its own, so that version must find it too. */
+function withReleasedVersions(finder: Finder, query: NameQuery, search: NameSearch): Feed {
+  const claims = new Claims(finder);
+  const regrade = async (hit: NameHit): Promise<NameHit> => {
+    const claim = readClaim(hit.entry);
+    const weights = claim?.kind === "model:v1" && weightsOf(claim);
+    if (!claim || !weights || isResult(query, hit.grade) || !hit.entry.statement) return hit;
+    const { version } = await nameEntry(claims, weights, claim);
+    const named = readNamed(hit.entry.statement);
+    return named ? { ...hit, grade: gradeNames(query, { ...named, version }) } : hit;
+  };
+  return {
+    get hasMore() {
+      return search.hasMore;
+    },
+    next: async () => Promise.all((await search.next()).map(regrade)),
+  };
+}
+
 /** A short log is searched `withoutLists`, which costs little there and relies on no server (J21). */
 async function searchNames(screen: Screen, opened: Visit, text: string, withoutLists: boolean): Promise<Child> {
   const { log, finder } = opened;
@@ -111,7 +133,12 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
     takes: (row: Row) => isFound(row) && !row.isOfPublisher && !isPinned(row) && row.kind === kind,
   });
   const rows = await showListing(screen, opened, {
-    feeds: [feedFrom(labs.sort((lab, other) => lab.grade - other.grade)), ...searches, unclaimed, runs],
+    feeds: [
+      feedFrom(labs.sort((lab, other) => lab.grade - other.grade)),
+      ...searches.map((search) => withReleasedVersions(finder, query, search)),
+      unclaimed,
+      runs,
+    ],
     filters: ["model", "dataset", "lab", "flagged"],
     groups: [
       groupOf("model"),

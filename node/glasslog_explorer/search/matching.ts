@@ -171,11 +171,17 @@ function isSame({ path, registry, version }: NameQuery, stated: NameQuery, attes
     COMMIT.test(stated.version) &&
     (version.startsWith(stated.version) || stated.version.startsWith(version));
   return (
-    path !== "" &&
-    path.toLowerCase() === stated.path.toLowerCase() &&
+    isSamePath(path.toLowerCase(), stated.path.toLowerCase()) &&
     (registry === stated.registry || !registry || (!stated.registry && stated.isReference)) &&
     (!version || version === stated.version || version === attested.toLowerCase() || isCommit)
   );
+}
+
+/** Commands and pages cut a long name, and end it with an ellipsis. */
+function isSamePath(sought: string, stated: string): boolean {
+  const start = sought.replace(/…$/, "");
+  if (start === "") return false;
+  return start === sought ? sought === stated : stated.startsWith(start);
 }
 
 /** Return 0 for the same word, 1 for a prefix, 2 for an infix, 3 for a near miss, and otherwise Infinity. */

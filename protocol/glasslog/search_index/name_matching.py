@@ -99,8 +99,7 @@ class NameQuery:
         short, long = sorted([self.version, stated.version], key=len)
         is_commit = bool(_COMMIT.fullmatch(short) and _COMMIT.fullmatch(long)) and long.startswith(short)
         return (
-            bool(self.path)
-            and self.path.lower() == stated.path.lower()
+            _is_same_path(self.path.lower(), stated.path.lower())
             and (self.registry == stated.registry or not self.registry or (not stated.registry and stated.is_reference))
             and (self.version in ("", stated.version, attested.lower()) or is_commit)
         )
@@ -123,6 +122,16 @@ def parse_query(typed: str) -> NameQuery:
             found[2], is_reference=True, kind="dataset" if found[1] else "", version=_read_version(found[3])
         )
     return NameQuery(text)
+
+
+def _is_same_path(sought: str, stated: str) -> bool:
+    """Commands and pages cut a long name, and end it with an ellipsis."""
+    start = sought.removesuffix("…")
+    if not start:
+        return False
+    if start == sought:
+        return sought == stated
+    return stated.startswith(start)
 
 
 def _read_version(text: str | None) -> str:

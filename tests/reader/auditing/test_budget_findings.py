@@ -47,4 +47,6 @@ def test_worker_processes_report_what_one_process_does(tmp_path, monkeypatch, af
     log = "--log", write_store(tmp_path / "data", world), "--policy", tmp_path / "policy"
     alone = run_cli("audit", *log, "--processes", 1)
     assert alone.returncode == status
-    assert run_cli("audit", *log, "--processes", 2) == alone
+    # A slow audit also reports its progress on standard error.
+    together = run_cli("audit", *log, "--processes", 2)
+    assert (together.returncode, together.stdout) == (status, alone.stdout)
