@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from glasslog_artifacts.weights.model_digests import ModelMeasurement
 
 EARLIER_ROOT = f"{TENSORS} (reading 1)"
+_ABBREVIATED = re.compile(r"[0-9a-fA-F]{8,31}…?")
 _DIGEST = re.compile(r"(?:(?P<name>[A-Za-z0-9][A-Za-z0-9_.+-]*):)?(?P<hex>[0-9a-fA-F]{32,128})")
 _LENGTHS = {
     **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED), (32,)),
@@ -57,6 +58,9 @@ def resolve_digests(sought: StrPath, on_progress: OnProgress | None = None) -> t
     found = _DIGEST.fullmatch(text)
     if is_url(text) or Path(text).exists():
         return _list_search_digests(*_measure(text, on_progress)), None
+    if _ABBREVIATED.fullmatch(text):
+        step = "give the whole digest, which the JSON output has; the explorer's search also completes one"
+        refuse("FILE-01", f"{text} is no file, and only the start of a digest", step)
     if found is None or len(found["hex"]) % 2:
         step = "give weights, or a hexadecimal digest such as sha256:1f2e...; or `glasslog log search --name NAME`"
         refuse("FILE-01", f"{text} is neither a file nor a digest", step)
