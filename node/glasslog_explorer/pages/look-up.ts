@@ -1,9 +1,6 @@
 /** The search box and the results for a name, a URL, a lab or a digest. */
 
-import { readClaim, weightsOf } from "../claims/claim.ts";
-import { Claims } from "../claims/claim-lookup.ts";
-import { nameEntry } from "../claims/declared-bases.ts";
-import { describeEntry } from "../claims/index.ts";
+import { describeEntry, describeState } from "../claims/index.ts";
 import { searchUnclaimed } from "../claims/status.ts";
 import { GRADE, gradeNames, isResult, type NameQuery, parseQuery, QUERY_MAX, readNamed } from "../search/matching.ts";
 import type { CreditedEntry, Finder, NameHit, NameSearch } from "../search/types.ts";
@@ -60,13 +57,17 @@ async function search(screen: Screen, opened: Visit, typed: string): Promise<Chi
 
   const names = () => searchNames(screen, opened, text, opened.log.size <= SHORT_LOG);
   if (!start) return names();
-  // A name or a log index can consist of the same characters as a digest.
-  const { digests, isComplete } = await opened.finder.completeDigest(start);
+  // A name can consist of the same characters as a digest, and a rival's digest must not hide it.
+  const [{ digests, isComplete }, named] = await Promise.all([
+    opened.finder.completeDigest(start),
+    opened.finder.find({ by: "name", text }, { most: 1 }),
+  ]);
   if (digests.length === 0)
     return [paragraph(say(isComplete ? "site.search.no-digest" : "site.search.part-digest")), await names()];
   const describe = async (hex: string) =>
     element("section", {}, aside(code(hex)), await describeDigest(opened, fromHex(hex)));
   return [
+    named.entries.length > 0 && (await names()),
     aside(say("site.search.abbreviated"), !isComplete && say("site.search.part-digest")),
     await Promise.all(digests.map(describe)),
   ];
@@ -79,14 +80,14 @@ async function describeDigest(opened: Visit, digest: Uint8Array): Promise<Child>
 
 /** A model is printed with its release's version if it has none of its own, so that version must find it too. */
 function withReleasedVersions(finder: Finder, query: NameQuery, search: NameSearch): Feed {
-  const claims = new Claims(finder);
+  if (!query.version && !query.path.includes("@")) return search;
   const regrade = async (hit: NameHit): Promise<NameHit> => {
-    const claim = readClaim(hit.entry);
-    const weights = claim?.kind === "model:v1" && weightsOf(claim);
-    if (!claim || !weights || isResult(query, hit.grade) || !hit.entry.statement) return hit;
-    const { version } = await nameEntry(claims, weights, claim);
-    const named = readNamed(hit.entry.statement);
-    return named ? { ...hit, grade: gradeNames(query, { ...named, version }) } : hit;
+    const { entry, grade } = hit;
+    const [model] = describeEntry(entry).things;
+    const named = entry.statement && readNamed(entry.statement);
+    if (grade !== GRADE.name || model?.kind !== "model" || !named) return hit;
+    const { version } = await describeState(finder, { ...model, author: entry.author.name });
+    return { entry, grade: Math.min(grade, gradeNames(query, { ...named, version })) };
   };
   return {
     get hasMore() {
