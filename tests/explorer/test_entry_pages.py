@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from explorer.browser import Host, Reader, host
 from explorer.sites import DATASET, MODEL, tell, write_site
 from glasslog.predicates.base import Subject
-from support.audit_ledger import LAB
+from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, root, withdrawal_of
 
 pytestmark = pytest.mark.xdist_group("browser")
@@ -69,3 +70,12 @@ def test_lists_of_entries_name_what_a_withdrawal_is_about(reader: Reader, withdr
         link = reader.page.locator(f".sources a[href='#/entry/{story.indices['no tuned']}']")
         row = reader.page.locator("ul.entries > li", has=link).last
         assert row.locator(".work").evaluate_all(READ_WORKS) == [["tuned@1", "withdrawn"]], place
+
+
+def test_a_rival_who_copies_a_run_is_not_named_as_the_one_replayed(reader: Reader, tmp_path: Path) -> None:
+    story = Story()
+    story.add("copy", Step(OTHER_LAB, story.steps["tune-run"].make), after="opening").change("copy", name="stolen")
+    tell(story)
+    with host(write_site(story.world, tmp_path)) as site:
+        assert reader.open(site.address, f"entry/{story.indices['replay']}") == "checked"
+        assert reader.page.locator(f"main a[href='#/entry/{story.indices['copy']}']").count() == 0

@@ -63,7 +63,7 @@ USUAL = {
         "eos_token": "</s>",
         "name_or_path": "org/name",
         "tokenizer_class": "LlamaTokenizer",
-        "tokenizer_file": "/root/.cache/huggingface/hub/tokenizer.json",
+        "tokenizer_file": "/home/user/.cache/huggingface/hub/tokenizer.json",
     },
     "modules.json": [{"path": "1_Pooling", "type": "sentence_transformers.models.Pooling"}],
     "model.safetensors.index.json": {"weight_map": {"layer.weight": "model-00001-of-00002.safetensors"}},

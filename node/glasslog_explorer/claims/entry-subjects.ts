@@ -36,8 +36,11 @@ async function findCited(claims: Claims, claim: Claim): Promise<Claim | null> {
   if (claim.kind !== "training-segment:v1" && claim.kind !== "replay:v1") return null;
   const runs = await claims.of("training-run:v1", HEAD, digestOf(claim.predicate.run, HEAD), claim.author);
   // Anybody can attest a run with the same head, but only its own author continues it.
-  const own = runs.find(({ author }) => author === claim.author);
-  return (claim.kind === "replay:v1" ? runs[0] : own) ?? null;
+  if (claim.kind === "training-segment:v1") return runs.find(({ author }) => author === claim.author) ?? null;
+  // A replay has only the head, so it does not say which of several authors it is about.
+  const authors = new Set(runs.map(({ author }) => author));
+  if (authors.size > 1) return null;
+  return runs[0] ?? null;
 }
 
 /** Return the models that a run's author released from it, or with which its last segments end. */
