@@ -203,6 +203,18 @@ CASES = {
         {"statements": [HONEST, "does not count"]},
         ("why", "tests"),
     ),
+    "an accusation about a model and its base": Case(
+        of_moves(
+            "beta",
+            ALPHA,
+            m.Publish(HONEST, "beta", "alpha"),
+            m.Accuse(RIVAL, "beta", "alpha"),
+            owners=[("alpha", HONEST), ("beta", HONEST)],
+        ),
+        "NOT FLAGGED",
+        {"statements": [RIVAL, "We suspect a copy"]},
+        ("why", "tests"),
+    ),
     "a member releases what a publisher had withdrawn": Case(
         of_moves(
             "alpha",

@@ -1,6 +1,6 @@
 """What must hold of the answer about any model, in any log (specs/protocol/answer.md)."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import contextmanager
 from unittest.mock import patch
 
@@ -12,6 +12,13 @@ def list_reason_indices(answer):
     return {
         index for row in answer["rows"] if row["key"] == "why" for item in row["items"] for index in item["indices"]
     }
+
+
+def list_repeated_results(answer):
+    """Return the log indices of the results that the rows `tests` and `statements` show more than once."""
+    items = [item for row in answer["rows"] if row["key"] in ("tests", "statements") for item in row["items"]]
+    counts = Counter(index for item in items for index in item["indices"])
+    return [index for index, count in counts.items() if count > 1]
 
 
 def list_faults(answer, flags):
@@ -34,6 +41,8 @@ def list_faults(answer, flags):
         causes = {index for each, indices in flags if each == kind for index in indices}
         if not causes & cited:
             yield f"no reason cites a cause of the flag {kind}"
+    for index in list_repeated_results(answer):
+        yield f"the result at log index {index} is shown more than once"
 
 
 @contextmanager

@@ -21,6 +21,7 @@ from verdict.answer_cases import (
     release_anothers_model,
     train,
 )
+from verdict.answer_checks import list_repeated_results
 from verdict.rivals import moves as m
 from verdict.rivals.moves import FRIEND, HONEST, PARTISAN, PUPPET, RIVAL, STUDENT
 
@@ -47,6 +48,11 @@ def test_the_answer_has_what_a_reader_needs(name, tmp_path):
             assert words in printed
     assert not rows.keys() & set(case.absent)
     assert len(printed.split()) <= WORDS_MAX
+
+
+def test_a_result_about_two_works_of_one_lineage_is_shown_once(tmp_path):
+    answer = assess(CASES["an accusation about a model and its base"], tmp_path, "--json").json["answer"]
+    assert list_repeated_results(answer) == []
 
 
 def test_verbose_has_every_line_of_the_answer_and_the_same_status(tmp_path):

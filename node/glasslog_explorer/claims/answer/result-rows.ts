@@ -1,7 +1,7 @@
 /** Word the findings and replays about a model: reasons, other tests and statements (AN4), as in `result_rows.py`. */
 
 import { type Sentence, say } from "../../sentences.ts";
-import { type Claim, prioritize } from "../claim.ts";
+import { type Claim, distinct, prioritize } from "../claim.ts";
 import { isSameRoot, type LoggedWork } from "../declared-bases.ts";
 import { isExaminer, marksRecords } from "../examiner-checks.ts";
 import { isQuoted } from "../examiners.ts";
@@ -236,14 +236,25 @@ function listCaveats({ claim, outcome }: WeighedFinding): Sentence[] {
   return [];
 }
 
-/** Leave out measurements, searches that found nothing, and what does not count against another's source. */
+/** Return the findings that the answer shows, each once, in log order. */
 function listShownFindings({ work: model, findings }: WeighedResults): WeighedFinding[] {
-  return findings.filter((finding) => {
-    const { outcome, reference, test, work, weight } = finding;
-    if (outcome === "pending" || !(reference.digest.length || isLink(finding) || !test)) return false;
-    if (work.author !== model.author) return isAdverse(finding) && (weight === "counts" || weight === "uncited");
-    return !test || (weight !== "itself" && (isLink(finding) || !finding.isDeclared));
-  });
+  const shown = findings.filter((finding) => isShown(model, finding));
+  // A finding about two works of the lineage was weighed for each of them. The weighing that says most is kept.
+  const ranked = prioritize(
+    shown,
+    flags,
+    ({ work }) => work === model,
+    ({ work, later }) => later === work,
+  );
+  return distinct(ranked, ({ claim }) => claim.index).sort((one, other) => one.claim.index - other.claim.index);
+}
+
+/** Leave out measurements, searches that found nothing, and what does not count against another's source. */
+function isShown(model: LoggedWork, finding: WeighedFinding): boolean {
+  const { outcome, reference, test, work, weight } = finding;
+  if (outcome === "pending" || !(reference.digest.length || isLink(finding) || !test)) return false;
+  if (work.author !== model.author) return isAdverse(finding) && (weight === "counts" || weight === "uncited");
+  return !test || (weight !== "itself" && (isLink(finding) || !finding.isDeclared));
 }
 
 /** Return other examiners' results that count, and found no link by the same test of the same two works (DS4). */

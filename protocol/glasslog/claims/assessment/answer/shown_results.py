@@ -11,8 +11,14 @@ from glasslog.predicates.examiner_results import FINGERPRINT_TEST
 
 
 def list_shown_findings(model: LoggedWork, results: WeighedResults) -> list[WeighedFinding]:
-    """Return the findings that readers show for a model, in log order."""
-    return [finding for finding in results.findings if _is_shown(model, finding)]
+    """Return the findings that readers show for a model, each once, in log order."""
+    shown = [finding for finding in results.findings if _is_shown(model, finding)]
+    # A finding about two works of the lineage was weighed for each of them. The weighing that says most is kept.
+    shown.sort(key=lambda each: (not each.flags, each.work is not model, each.later is not each.work))
+    by_index: dict[int, WeighedFinding] = {}
+    for finding in shown:
+        by_index.setdefault(finding.claim.index, finding)
+    return [by_index[index] for index in sorted(by_index)]
 
 
 def _is_shown(model: LoggedWork, finding: WeighedFinding) -> bool:
