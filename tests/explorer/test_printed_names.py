@@ -128,6 +128,14 @@ def test_an_imitation_of_an_abbreviated_digest_hides_nothing(reader: Reader, tmp
         assert "No digest in this log's attestations begins with these digits." in reader.told
 
 
+def test_a_name_that_has_the_form_of_a_digest_is_found(reader: Reader, tmp_path: Path) -> None:
+    name = "0123456789abcdef" * 2  # as MLflow names a run
+    story = tell(Story().add("named", Step(OTHER_LAB, model(name))))
+    with host(write_site(story.world, tmp_path)) as site:
+        reader.open(site.address, "about")
+        assert root(name).hex() in set(map(name_work, search(reader, name)))
+
+
 def test_a_digest_hides_no_name_that_consists_of_its_first_digits(reader: Reader, tmp_path: Path) -> None:
     name = root("base").hex()[:8]
     story = tell(Story().add("named", Step(OTHER_LAB, model(name))))

@@ -53,21 +53,22 @@ async function search(screen: Screen, opened: Visit, typed: string): Promise<Chi
   const text = await readPrintedName(opened, typed);
   const start = readAbbreviatedDigest(text);
   const digest = readDigest(text);
-  if (digest && !start) return describeDigest(opened, digest);
-
   const names = () => searchNames(screen, opened, text, opened.log.size <= SHORT_LOG);
+  const isNamed = async () => (await opened.finder.find({ by: "name", text }, { most: 1 })).entries.length > 0;
+  if (digest && !start) {
+    // Some tools name a model by a hexadecimal ID. Such names come last, so that a rival's cannot pass for the digest.
+    const [described, hasNames] = await Promise.all([describeDigest(opened, digest), isNamed()]);
+    return [described, hasNames && (await names())];
+  }
   if (!start) return names();
   // A name can consist of the same characters as a digest, and a rival's digest must not hide it.
-  const [{ digests, isComplete }, named] = await Promise.all([
-    opened.finder.completeDigest(start),
-    opened.finder.find({ by: "name", text }, { most: 1 }),
-  ]);
+  const [{ digests, isComplete }, hasNames] = await Promise.all([opened.finder.completeDigest(start), isNamed()]);
   if (digests.length === 0)
     return [paragraph(say(isComplete ? "site.search.no-digest" : "site.search.part-digest")), await names()];
   const describe = async (hex: string) =>
     element("section", {}, aside(code(hex)), await describeDigest(opened, fromHex(hex)));
   return [
-    named.entries.length > 0 && (await names()),
+    hasNames && (await names()),
     aside(say("site.search.abbreviated"), !isComplete && say("site.search.part-digest")),
     await Promise.all(digests.map(describe)),
   ];
