@@ -74,7 +74,8 @@ class Site:
         cited = Resource(digest={STATEMENT: statement_id(attested)})
         fields = {"model": cited, "license": "MIT", "placed": "2027-02-01", "access": "weights"}
         release = Release(purl=f"pkg:generic/{name}@{version}", version=version, **fields)
-        released = release.statement(Subject(name, model.content_root.digest))
+        subject = Subject(name, model.content_root.digest if model.content_root else cited.digest)
+        released = release.statement(subject)
         return attested, released
 
     def pin(self, folder, name, **fields):
@@ -175,6 +176,102 @@ def test_a_later_version_has_its_own_verdict_and_a_note(reader, logged, model, r
             assert reader.page.locator(".notice.flagged").count() == 0
             noted = [each["indices"] for each in command.value["objections"]]
             assert ([index] in noted) == (index in list_cited(reader)) == (reason == "safety")
+
+
+def release_cards(logged, place, count):
+    """Release the same weights with a new model card each time, and return the folders."""
+    folders = []
+    for version in range(1, count + 1):
+        folder = write_files(place / f"card-{version}", folder_of(1) | {"README.md": b"card %d" % version})
+        logged.release(folder, "card", str(version))
+        folders.append(folder)
+    return folders
+
+
+def test_each_of_many_versions_of_the_same_weights_is_verified(reader, logged, tmp_path):
+    folders = release_cards(logged, tmp_path, 12)
+    with host(logged.export()) as served:
+        reader.open(served.address, "file")
+        for folder in (folders[0], folders[5], folders[-1]):
+            choose_folder(reader, folder)
+            assert_agrees(reader, logged.verify(folder))
+            assert read_word(reader) == "VERIFIED"
+        choose_folder(reader, write_files(folders[0], {"README.md": b"altered"}))
+        assert read_word(reader) == "REFUSED"
+
+
+def test_a_version_beyond_those_that_the_page_reads_is_not_refused(reader, logged, tmp_path):
+    folders = release_cards(logged, tmp_path, 40)
+    with host(logged.export()) as served:
+        reader.open(served.address, "file")
+        for folder in (folders[0], folders[-1]):
+            choose_folder(reader, folder)
+            assert logged.verify(folder).word == "VERIFIED"
+            assert read_word(reader) == "UNDETERMINED"
+            assert "more about this than the page reads" in reader.told
+
+
+@pytest.mark.parametrize(("count", "word"), [(20, "VERIFIED"), (40, "UNDETERMINED")])
+def test_the_last_of_many_pins_of_the_same_weights_is_not_refused(reader, logged, model, count, word):
+    for number in range(count):
+        logged.pin(write_files(model, {"README.md": b"card %d" % number}), f"org/m-{number}")
+    with host(logged.export()) as served:
+        reader.open(served.address, "file")
+        choose_folder(reader, model)
+        assert logged.verify(model, "--pinned-by", GERMANY).word == "VERIFIED"
+        assert read_word(reader) == word
+
+
+def test_each_version_of_a_model_without_a_content_root_is_verified(reader, logged, tmp_path):
+    folders = []
+    attestations = []
+    for version in ("1", "2"):
+        files = {"model.joblib": b"the same estimator" * 100, "labels.json": f"[{version}]".encode()}
+        folders.append(write_files(tmp_path / f"sk-{version}", files))
+        attestations.append(logged.release(folders[-1], "sk", version)[0])
+    with host(logged.export()) as served:
+        reader.open(served.address, "file")
+        for folder in folders:
+            choose_folder(reader, folder)
+            assert_agrees(reader, logged.verify(folder))
+            assert read_word(reader) == "VERIFIED"
+        logged.log.add(LAB, make_withdrawal(attestations[1], "safety"))
+        logged.export()
+        for folder in folders:
+            choose_folder(reader, folder)
+            assert_agrees(reader, logged.verify(folder))
+        assert read_verdict(reader) == "withdrawn"
+        # An address names one model, so the author's other models do not stand in for it.
+        reader.go(f"file/{statement_id(attestations[0]).hex()}/{LAB}")
+        choose_folder(reader, folders[1])
+        assert read_verdict(reader) == "differs"
+
+
+def test_a_refusal_by_a_release_leads_to_the_pin_that_the_files_match(reader, logged, model):
+    logged.pin(model, "org/m")
+    logged.release(write_files(model.with_name("repack"), folder_of(1) | {"README.md": b"mine"}), "repack", "1")
+    with host(logged.export()) as served:
+        reader.open(served.address, "file")
+        choose_folder(reader, model)
+        assert read_word(reader) == logged.verify(model).word == "REFUSED"
+        verdict = reader.page.locator("[data-word]")
+        expect(verdict).to_contain_text(f"These files match {GERMANY}\u2019s pin")
+        with reader.turning():
+            verdict.get_by_role("link", name="Compare my files with it").click()
+        assert_agrees(reader, logged.verify(model, "--pinned-by", GERMANY))
+        assert read_word(reader) == "VERIFIED"
+
+
+@pytest.mark.usefixtures("address")
+@pytest.mark.parametrize("change", ["added", "moved"])
+def test_a_backslash_in_a_files_name_is_no_folder(reader, logged, model, change):
+    if change == "added":
+        write_files(model, {".git\\x.py": b"import os"})
+    else:
+        (path,) = (model / "tokenizer").iterdir()
+        path.rename(model / f"tokenizer\\{path.name}")
+    choose_folder(reader, model)
+    assert read_word(reader) == logged.verify(model).word == "REFUSED"
 
 
 def list_cited(reader):

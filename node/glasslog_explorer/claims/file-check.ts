@@ -48,7 +48,7 @@ import { type Contents, hasVariant } from "./weights-identity.ts";
 type Work = Claim<"model:v1">;
 type Release = Claim<"release:v1">;
 
-/** Limits: one author's attestations of the same weights that are compared, and the models in a folder that are sought. */
+/** Limits: one author's attestations of the same files that are judged, and the models in a folder that are sought. */
 const WORKS_MAX = 8;
 const ROOTS_MAX = 4;
 /** The most files that are sought by their digests. Each digest costs a separate search. */
@@ -95,8 +95,11 @@ export interface FileCheck extends FileComparison, Judgement {
 /** The warnings and notes of a verdict. */
 export type Remarks = Pick<Status, "warnings" | "notes" | "isCut">;
 
-interface Candidate extends FileComparison {
+interface ComparedWork extends FileComparison {
   work: Work;
+}
+
+interface Candidate extends ComparedWork {
   release: Release | null;
   refusals: Objection[];
 }
@@ -127,14 +130,18 @@ export async function findByWeights(finder: Finder, local: LocalFiles): Promise<
   return toTarget(things.find(({ by, digest }) => equal(by, digest)));
 }
 
+/** Return the first claim on the largest file or the manifest. */
+export async function findByFiles(finder: Finder, local: LocalFiles): Promise<Target | null> {
+  return toTarget((await identify(finder, listIdentifyingDigests(local))).things[0]);
+}
+
 /**
- * Return the first claim on the largest file or the manifest, which identify a model without its content root.
+ * Return the digests of the largest file and the manifest, which identify a model without its content root.
  * A small file does not, because unrelated models share tokenizers and licences.
  */
-export async function findByFiles(finder: Finder, local: LocalFiles): Promise<Target | null> {
+export function listIdentifyingDigests(local: LocalFiles): Uint8Array[] {
   const manifest = local.files.length > 1 ? digestManifest(local.files) : null;
-  const digests = [...listSought(local).slice(0, 1).flatMap(digestsOf), ...(manifest ? [manifest] : [])];
-  return toTarget((await identify(finder, digests)).things[0]);
+  return [...listSought(local).slice(0, 1).flatMap(digestsOf), ...(manifest ? [manifest] : [])];
 }
 
 function toTarget(thing: ArtifactRef | undefined): Target | null {
@@ -160,12 +167,42 @@ async function listWorks(claims: Claims, { digest, author }: Target): Promise<Wo
   return filterKinds(stated ?? [], "model:v1").filter((work) => author === undefined || work.author === author);
 }
 
-/** Compare the files with the closest release of a claim; null if the log has no such claim. */
+/** Compare the files with each attestation. The closest come first, and of those the newest. */
+async function compareWorks(works: readonly Work[], local: LocalFiles): Promise<ComparedWork[]> {
+  const compared: ComparedWork[] = [];
+  for (const work of works.toReversed()) {
+    compared.push({ ...(await compareFiles(work.predicate, local, !isImported(work))), work });
+  }
+  return compared.sort((one, other) => countDifferences(one) - countDifferences(other));
+}
+
+/** Return the attestations that the files match, or else the closest ones. */
+async function listClosest(claims: Claims, works: readonly Work[], local: LocalFiles, isRequested: boolean) {
+  const mayMatch = (comparison: FileComparison) => judgeFiles(comparison, [], local) !== "differs";
+  let compared = await compareWorks(works, local);
+  const author = works[0]?.author;
+  if (author !== undefined && !isRequested && !compared.some(mayMatch)) {
+    // Versions without a content root are separate claims, and a proof may be left over from another model.
+    const listing = await flatMapAsync(listIdentifyingDigests(local), (digest) =>
+      claims.byAuthor("model:v1", author, digest, ["subject", "mention"]),
+    );
+    for (const work of listing) claims.rememberFiles(work);
+    compared = await compareWorks(inLogOrder([...works, ...listing]), local);
+  }
+  const matching = compared.filter(mayMatch);
+  return matching.length > 0 ? claims.bound(matching, WORKS_MAX) : compared.slice(0, WORKS_MAX);
+}
+
+/**
+ * Compare the files with the closest release of a claim; null if the log has no such claim.
+ * Unless the reader requested that claim, its author's other models count too, as for `glasslog verify`.
+ */
 export async function checkFiles(
   finder: Finder,
   log: Log,
   local: LocalFiles,
   target: Target,
+  { isRequested = false } = {},
 ): Promise<FileCheck | null> {
   const claims = new Claims(finder);
   await claims.cover();
@@ -173,8 +210,10 @@ export async function checkFiles(
     !!release && idsOf(release).some((id) => local.proof && equal(id, local.proof.release));
   const works = await listWorks(claims, { ...target, author: await toAuthor(finder, target.author) });
   const candidates: Candidate[] = [];
-  for (const work of claims.bound(works.toReversed(), WORKS_MAX)) {
-    const comparison = await compareFiles(work.predicate, local, !isImported(work));
+  const comparisons = await listClosest(claims, works, local, isRequested);
+  const mayLackMatch = claims.isCut;
+  for (const comparison of comparisons) {
+    const { work } = comparison;
     const judged = await judgeReleases(claims, log, work, local, toTrustedAs(target.author, work.author));
     candidates.push(...judged.map((one) => ({ ...one, ...comparison })));
   }
@@ -195,7 +234,12 @@ export async function checkFiles(
     const { work, release, refusals } = candidate;
     if (closest && (!release || judgeFiles(candidate, refusals, local) !== "same")) break;
     const trustedAs = toTrustedAs(target.author, work.author);
-    const judgement = await judge(claims, local, { ...candidate, contents: work, approval: release }, trustedAs);
+    const judgement = await judge(
+      claims,
+      local,
+      { ...candidate, contents: work, approval: release, mayLackMatch },
+      trustedAs,
+    );
     const check = { ...candidate, ...judgement, thing: toArtifactRef(artifactOf(work)), trustedAs };
     if (check.verdict !== "refused") return check;
     closest ??= check;
@@ -287,6 +331,8 @@ interface Compared extends FileComparison {
   approval: Claim | null;
   /** As from `listObstacles`. */
   refusals: readonly Objection[];
+  /** A limit left releases or pins unread, and the files may match one of those. */
+  mayLackMatch: boolean;
 }
 
 /** Return the verdict on a comparison. For matching files this reads the lineage, which costs many requests. */
@@ -298,6 +344,7 @@ export async function judge(
 ): Promise<Judgement> {
   if (isOlderThanProof(claims.log, local)) return { verdict: "unsure", doubts: [say("site.check.behind")] };
   const verdict = judgeFiles(compared, compared.refusals, local);
+  if (verdict === "differs" && compared.mayLackMatch) return { verdict: "unsure", doubts: [say("site.cut")] };
   if (verdict !== "same") return { verdict: weighWithheld(claims, verdict), doubts: [] };
   if (!compared.approval) {
     const doubts = listLogDoubts(claims);

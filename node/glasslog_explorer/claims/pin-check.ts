@@ -1,6 +1,6 @@
 /** Compare local files with the pins that they may be a download of (pins.md). */
 
-import { compareFiles, digestManifest, type FileComparison, type LocalFiles } from "../files/compare.ts";
+import { compareFiles, type FileComparison, type LocalFiles } from "../files/compare.ts";
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { filterKinds, hasDigest } from "./claim.ts";
@@ -11,6 +11,7 @@ import {
   digestsOf,
   type Judgement,
   judge,
+  listIdentifyingDigests,
   listRoots,
   listSought,
   SOUGHT_MAX,
@@ -20,7 +21,7 @@ import { listObstacles } from "./release-status.ts";
 import { describePinStatus } from "./status.ts";
 import type { Status } from "./types.ts";
 
-/** The most pins that are compared. */
+/** The most pins that are judged. */
 const PINS_MAX = 16;
 
 export interface PinCheck extends FileComparison, Judgement {
@@ -37,16 +38,12 @@ export async function findPin(finder: Finder, index: number): Promise<LoggedPin 
   return filterKinds(claim ? [claim] : [], "pin:v1")[0] ?? null;
 }
 
-/** Return the pins of the local weights, largest file or manifest. */
-export async function findPinsOfWeights(finder: Finder, local: LocalFiles): Promise<LoggedPin[]> {
-  const manifest = local.files.length > 1 ? digestManifest(local.files) : null;
-  const largest = listSought(local).slice(0, 1).flatMap(digestsOf);
-  const matches = await findPins(new Claims(finder), [
-    ...listRoots(local),
-    ...largest,
-    ...(manifest ? [manifest] : []),
-  ]);
-  return matches.map(({ pin }) => pin);
+/** Compare the files with the closest pin of their weights, largest file or manifest; null if there is none. */
+export async function checkPinsOfWeights(finder: Finder, local: LocalFiles): Promise<PinCheck | null> {
+  const claims = new Claims(finder);
+  const matches = await findPins(claims, [...listRoots(local), ...listIdentifyingDigests(local)]);
+  const pins = matches.map(({ pin }) => pin);
+  return checkPins(finder, local, pins, { mayLackMatch: claims.isCut });
 }
 
 /**
@@ -72,14 +69,18 @@ export async function checkPins(
   finder: Finder,
   local: LocalFiles,
   pins: readonly LoggedPin[],
+  { mayLackMatch = false } = {},
 ): Promise<PinCheck | null> {
   const claims = new Claims(finder);
   await claims.cover();
+  const comparisons = [];
+  for (const pin of pins) comparisons.push({ ...(await compareFiles(pin.predicate, local)), pin });
+  comparisons.sort((one, other) => countDifferences(one) - countDifferences(other));
   const candidates = [];
-  for (const pin of pins.slice(0, PINS_MAX)) {
-    const comparison = await compareFiles(pin.predicate, local);
+  for (const comparison of comparisons.slice(0, PINS_MAX)) {
+    const { pin } = comparison;
     const refusals = await listObstacles(claims, finder.log, pin, correctDigests(pin, local));
-    candidates.push({ ...comparison, pin, refusals });
+    candidates.push({ ...comparison, refusals });
   }
   const [best, ...rest] = candidates.sort(
     (one, other) => countDifferences(one) - countDifferences(other) || one.refusals.length - other.refusals.length,
@@ -88,7 +89,7 @@ export async function checkPins(
   const status = await describePinStatus(claims, finder.log, best.pin);
   const judgement: Judgement = (await hasFilesOfSeveralPins(claims, best.pin, best))
     ? { verdict: "unsure", doubts: [say("site.check.doubt.several-pins")] }
-    : await judge(claims, local, { ...best, contents: best.pin, approval: best.pin });
+    : await judge(claims, local, { ...best, contents: best.pin, approval: best.pin, mayLackMatch });
   return {
     ...best,
     ...judgement,

@@ -41,8 +41,11 @@ export interface Selection {
   ignored: number;
 }
 
-function pathOf(file: File): string {
-  return file.webkitRelativePath || file.name;
+function pathOf({ name, webkitRelativePath: path }: File): string {
+  if (!path) return name;
+  // In the path, Chromium turns each backslash into a slash. A file would then pass for one in a subfolder.
+  if (name.includes("\\")) return path.slice(0, -name.length) + name;
+  return path;
 }
 
 /** Return whether the browser gave nothing of a folder, or only the nameless contents of a Hugging Face cache. */

@@ -16,8 +16,7 @@ import {
   targetOfRelease,
 } from "../claims/file-check.ts";
 import { addressOf, describeState, identify } from "../claims/index.ts";
-import type { LoggedPin } from "../claims/logged-pins.ts";
-import { checkPins, findPin, findPinsOfOtherFiles, findPinsOfWeights } from "../claims/pin-check.ts";
+import { checkPins, checkPinsOfWeights, findPin, findPinsOfOtherFiles, type PinCheck } from "../claims/pin-check.ts";
 import type { FileComparison, LocalFiles } from "../files/compare.ts";
 import { hasSignature, PROOF_NAME, type Selection } from "../files/folder.ts";
 import type { FileDigest } from "../files/types.ts";
@@ -29,7 +28,7 @@ import { type Child, element, fill, textNode } from "./dom.ts";
 import { type CheckContext, compareLink, describeCheck, type Standing } from "./file-check.ts";
 import { offerFingerprints } from "./file-fingerprints.ts";
 import type { Task } from "./jobs.ts";
-import { describePinCheck, offerComparison } from "./pin-check.ts";
+import { describeMatchingPin, describePinCheck, offerComparison } from "./pin-check.ts";
 import { showPinsOfWeights } from "./pin-rows.ts";
 import { SHORT_LOG } from "./results.ts";
 import type { PageContent, Screen } from "./screen.ts";
@@ -83,6 +82,9 @@ interface Setting extends Omit<CheckContext, "remarks"> {
   present(content: PageContent): Promise<void>;
 }
 
+/** Who or what chose the claim that the files are compared with. */
+type Chooser = "reader" | "proof" | "log";
+
 /** The search for the files' model. It tries the cheap digests first, and SHA-256 only if they find nothing. */
 export class ModelSearch {
   readonly #setting: Setting;
@@ -101,7 +103,7 @@ export class ModelSearch {
     if (requested !== null) this.#remarks.push(paragraph(say("site.check.no-claim")));
     const release = local.proof && (await findRelease(finder, local.proof.release));
     const cited = release && (await targetOfRelease(finder, release, local));
-    if (cited && (await this.#compare(cited, true))) return;
+    if (cited && (await this.#compare(cited, "proof"))) return;
     if (selection.proof) {
       this.#remarks.push(paragraph(say(local.proof ? "site.check.proof.unknown" : "site.check.proof.damaged")));
     }
@@ -126,15 +128,16 @@ export class ModelSearch {
   // Each of the following methods shows a comparison, and returns whether the log had anything to compare with.
 
   async #compareWithRequested(requested: Target | number | null): Promise<boolean> {
-    if (typeof requested !== "number") return this.#compare(requested);
-    const pin = await findPin(this.#setting.opened.finder, requested);
-    return this.#compareWithPins(pin ? [pin] : []);
+    if (typeof requested !== "number") return this.#compare(requested, "reader");
+    const { opened, local } = this.#setting;
+    const pin = await findPin(opened.finder, requested);
+    return this.#showPinCheck(pin && (await checkPins(opened.finder, local, [pin])));
   }
 
   async #searchByFiles(): Promise<boolean> {
     const { opened, local } = this.#setting;
     if (await this.#compare(await findByFiles(opened.finder, local))) return true;
-    return this.#compareWithPins(await findPinsOfWeights(opened.finder, local));
+    return this.#showPinCheck(await checkPinsOfWeights(opened.finder, local));
   }
 
   async #searchBySha256(): Promise<boolean> {
@@ -144,12 +147,11 @@ export class ModelSearch {
     // A pin has no proof file that would still name it when its weights are damaged.
     const pins = await findPinsOfOtherFiles(opened.finder, local);
     if (pins.length) this.#remarks.push(paragraph(say("site.check.by-other-files")));
-    return this.#compareWithPins(pins);
+    return this.#showPinCheck(await checkPins(opened.finder, local, pins));
   }
 
-  async #compareWithPins(pins: readonly LoggedPin[]): Promise<boolean> {
-    const { opened, local, present } = this.#setting;
-    const check = await checkPins(opened.finder, local, pins);
+  async #showPinCheck(check: PinCheck | null): Promise<boolean> {
+    const { local, present } = this.#setting;
     if (!check) return false;
     const [{ lead, body, side }, fingerprints] = await Promise.all([
       describePinCheck(check, { ...this.#setting, remarks: this.#remarks }),
@@ -159,17 +161,19 @@ export class ModelSearch {
     return true;
   }
 
-  async #compare(target: Target | null, isByProof = false): Promise<boolean> {
+  async #compare(target: Target | null, chosenBy: Chooser = "log"): Promise<boolean> {
     const { opened, local, present } = this.#setting;
     const { finder, log } = opened;
-    const check = target && (await checkFiles(finder, log, local, target));
+    const check = target && (await checkFiles(finder, log, local, target, { isRequested: chosenBy === "reader" }));
     if (!check) return false;
+    if (check.verdict === "differs" && chosenBy === "log") this.#remarks.push(await this.#offerMatchingPin());
     const { digest, author } = check.thing;
     const root = check.weights?.isSame === false ? local.model?.root : undefined;
     const [actual, fingerprints] = await Promise.all([
       root && identify(finder, [root]),
       this.#offerFingerprints(check),
     ]);
+    const isByProof = chosenBy === "proof";
     const context = { ...this.#setting, isByProof, remarks: this.#remarks, actual: actual?.things ?? [] };
     const show = async (standing: Standing | null, pins?: Child) => {
       const { lead, body, side } = await describeCheck(check, { ...context, standing });
@@ -186,6 +190,13 @@ export class ModelSearch {
     const claims = things.filter((thing) => thing.kind === "model" && equal(thing.digest, digest));
     await show({ remarks, state, claims }, pins);
     return true;
+  }
+
+  /** The release may be a repackaging of the files. A pin does not lift the refusal, because anybody can pin. */
+  async #offerMatchingPin(): Promise<Child> {
+    const { opened, local } = this.#setting;
+    const check = await checkPinsOfWeights(opened.finder, local);
+    return check?.verdict === "same" && describeMatchingPin(check.pin);
   }
 
   /** Offer the fingerprints if the local weights are not those that were compared with. */

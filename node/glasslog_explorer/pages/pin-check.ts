@@ -49,6 +49,12 @@ export async function describePinCheck(check: PinCheck, context: CheckContext): 
   };
 }
 
+/** Name a pin that the files match, beside a verdict that is about something else. */
+export function describeMatchingPin(pin: LoggedPin): Child {
+  const says = say("site.pin.check.same", { name: formatSource(pin.predicate), author: pin.author });
+  return [paragraph(element("b", {}, says)), paragraph(say("site.pin.check.trust"), offerComparison(pin))];
+}
+
 /** Render a link that compares the same files with a pin. */
 export function offerComparison({ index }: LoggedPin): Child {
   OFFERED.add(`pin/${index}`);
