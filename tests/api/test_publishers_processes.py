@@ -183,7 +183,9 @@ def test_two_commands_admit_a_publisher_under_load_and_every_reader_names_it(net
     assert name in reader.run("model", "assess", "acme-model", *trust).stdout
     asked = ("--policy-source", "a letter", "--question", "Whose model is it?")
     reader.run("log", "report", "--model", "acme-model", *trust, *asked, "-o", "report.html")
-    assert f"{name} attested them" in re.sub("<[^>]*>", "", Path("report.html").read_text())
+    report = re.sub("<[^>]*>", "", Path("report.html").read_text())
+    assert f"NOT FLAGGED: acme-model@1 by {name}" in report
+    assert f"{name}Weight fingerprint." in report
 
 
 def test_reruns_log_nothing_and_versions_conflict_until_withdrawn(network, publishers, monkeypatch, test_label):

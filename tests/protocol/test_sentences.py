@@ -10,6 +10,7 @@ from fnmatch import fnmatchcase, translate
 
 import pytest
 
+from glasslog.predicates.registry import BY_TYPE
 from glasslog.text.sentences import format_log_indices, say
 from support.paths import ROOT
 
@@ -74,6 +75,10 @@ def test_all_that_is_said_is_there_with_its_names_and_nothing_else() -> None:
         if given is not None and "*" not in pattern:
             assert given >= wanted(pattern), pattern
     assert ENGLISH.keys() - said == set()
+
+
+def test_every_attestation_type_has_a_name_for_reports_and_pages() -> None:
+    assert {f"site.claims.kind.{kind.NAME}" for kind in BY_TYPE.values()} <= ENGLISH.keys()
 
 
 def list_page_sentences() -> list[str]:

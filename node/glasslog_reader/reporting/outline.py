@@ -200,7 +200,7 @@ def _list_attestations(document: ReportDocument) -> Iterator[Block]:
 
 
 def _describe_content(stated: ShownAttestation, *, is_in_lineage: bool) -> str:
-    kind = stated.predicate.replace("-", " ").capitalize()
+    kind = say(f"site.claims.kind.{stated.predicate}")
     if is_in_lineage:
         return f"{kind}. {say('stated.in-lineage')}"
     return f"{kind}. {quote(stated.said, 1200)}"
