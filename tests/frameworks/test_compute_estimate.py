@@ -16,6 +16,7 @@ from glasslog_lab.recorder.attestations import journal_statements
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.torch import attach
 
+pytest.importorskip("torch")
 pytestmark = pytest.mark.filterwarnings("ignore")
 
 type Loss = Callable[[Any, int], Any]
