@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from secrets import token_hex
 
 import pytest
 
@@ -62,13 +63,13 @@ async def running(fleet: Fleet) -> AsyncIterator[Fleet]:
 
 
 async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:
-    """Enter a statement and return its index in the log."""
+    """Submit a new statement and return its log index. A repeated one would get the first one's index and date."""
     statement = folder / "statement.json"
     statement.write_text(
         json.dumps(
             {
                 "_type": "https://in-toto.io/Statement/v1",
-                "subject": [{"name": what, "digest": {"sha256": "00" * 32}}],
+                "subject": [{"name": what, "digest": {"sha256": token_hex(32)}}],
                 "predicateType": "https://example.org/test",
                 "predicate": {},
             }
