@@ -122,7 +122,8 @@ def test_list_has_every_row(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_manual_names_only_rows_that_exist() -> None:
-    named = re.findall(r"--only ([a-z0-9-]+)", (SPECS / "reference/benchmarks.md").read_text())
+    commands = re.findall(r"`glasslog bench compare [^`]*`", (SPECS / "reference/benchmarks.md").read_text())
+    named = re.findall(r"--only ([a-z0-9-]+)", " ".join(commands))
     rows = [row.name for row in choose((), slow=True)]
     assert named
     assert [name for name in named if not any(row.startswith(name) for row in rows)] == []
