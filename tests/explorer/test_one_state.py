@@ -1,7 +1,7 @@
 """On generated logs, every page shows the state and name that the commands give a model, pin or dataset.
 
-A crawler opens every list, entry and search result, and follows every link to a work. `GLASSLOG_CRAWLED_LOGS` sets the
-number of logs from each generator.
+A crawler opens every list, entry and search result, and follows every link to a work. The verdicts on files and on a
+text are read in the same way. `GLASSLOG_CRAWLED_LOGS` sets the number of logs from each generator.
 """
 
 import os
@@ -14,9 +14,12 @@ from functools import cache
 from urllib.parse import quote, unquote
 
 import pytest
+from playwright.sync_api import expect
 
 import glasslog
+from explorer import test_text_page as text_page
 from explorer.browser import host
+from explorer.published_folders import choose_folder
 from explorer.sites import write_site
 from explorer.state_log import StateLog
 from explorer.test_verdict import close_gaps
@@ -27,7 +30,10 @@ from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.text.sentences import say
+from support.articles import ARTICLE
+from verdict.downloads import get_download
 from verdict.generator import make_log
+from verdict.oracle import Oracle
 from verdict.oracle_log import CreditedLog
 from verdict.pin_generator import make_pinned_log
 from verdict.readers import audit_world
@@ -39,7 +45,8 @@ LOGS = int(os.environ.get("GLASSLOG_CRAWLED_LOGS", "1"))
 MINUTE, WEEK = 60, 7 * 86_400
 PRECEDENCE = ("withdrawn", "flagged", "unknown", "not-flagged")
 COLOURS = {"withdrawn": "contradicts", "flagged": "flagged", "unknown": "missing", "not-flagged": "plain"}
-OVERVIEWS = ("", "wall", *(f"list/{kind}" for kind in ("release", "model", "pin", "dataset", "lab", "flagged")))
+LISTS = ("release", "model", "pin", "dataset", "lab", "flagged")
+OVERVIEWS = ("", "wall", "text", *(f"list/{kind}" for kind in LISTS))
 WORK_PAGES = ("model", "pin", "dataset")
 
 # Shows what a page keeps behind a fold or a button, and returns whether there was any.
@@ -84,15 +91,15 @@ def has_gap(generated):
     return len(CreditedLog(close_gaps(generated.record)).attestations) != len(credited)
 
 
-def find_world(generate, number):
+def find_log(generate, number):
     logs = (generate(seed) for seed in range(1_000))
     complete = (log for log in logs if not has_gap(log))
-    return next(log.world for place, log in enumerate(complete) if place == number)
+    return next(log for place, log in enumerate(complete) if place == number)
 
 
 GENERATORS = {
-    "publishers": lambda number: find_world(lambda seed: make_log(seed, indexed=False), number),
-    "pins": lambda number: find_world(lambda seed: make_pinned_log(4 * seed), number),
+    "publishers": lambda number: find_log(lambda seed: make_log(seed, indexed=False), number).world,
+    "pins": lambda number: find_log(lambda seed: make_pinned_log(4 * seed), number).world,
     "rivals": lambda number: StoryLog(make_story(number, may_trust=False)).world,
 }
 
@@ -219,8 +226,8 @@ def list_next(shown):
     return places
 
 
-def crawl(reader, world, folder, age, monkeypatch):
-    """Return the faults of all pages, and how often each kind of page showed each state."""
+def export(reader, world, folder, age, monkeypatch):
+    """Return a log's site and the commands' answers about it. The page and the commands get the same clock."""
     world.publish()
     site = write_site(world, folder / "site")
     now = world.state.time / 1_000 + age
@@ -228,7 +235,12 @@ def crawl(reader, world, folder, age, monkeypatch):
     commands = Commands(world, site, folder)
     reader.has_own_clock = True
     reader.page.add_init_script(f"Date.now = () => {1_000 * now}")
+    return site, commands
 
+
+def crawl(reader, world, folder, age, monkeypatch):
+    """Return the faults of all pages, and how often each kind of page showed each state."""
+    site, commands = export(reader, world, folder, age, monkeypatch)
     waiting = [*(f"#/{place}" for place in OVERVIEWS), *(f"#/entry/{index}" for index in commands.indices)]
     faults = set()
     seen = Counter()
@@ -258,3 +270,34 @@ def test_a_log_with_one_of_each_case_has_the_commands_states_at_any_age(reader, 
     words = {word for _, word in seen}
     assert words >= {"WITHDRAWN", "FLAGGED", "UNKNOWN"}
     assert ("NOT FLAGGED" in words) == (age == MINUTE)
+    assert any(page == "text" for page, _ in seen)
+
+
+@pytest.mark.parametrize("number", range(LOGS))
+def test_the_verdict_on_files_shows_the_states_and_names_that_the_commands_give(reader, tmp_path, monkeypatch, number):
+    generated = find_log(lambda seed: make_log(seed, indexed=False), number)
+    site, commands = export(reader, generated.world, tmp_path, MINUTE, monkeypatch)
+    downloads = dict.fromkeys(release.body.contents.download for release in Oracle(generated.record).releases)
+    works = []
+    with host(site) as served:
+        for download in downloads:
+            reader.open(served.address, "file")
+            choose_folder(reader, get_download(download).write(tmp_path / "downloads"))
+            expect(reader.page.locator(".pending")).to_have_count(0)
+            shown = reader.page.evaluate(READ)
+            assert list(list_faults(shown, "#/file", commands)) == [], download
+            works += shown["works"]
+    assert len(works) >= len(downloads) > 1
+
+
+def test_the_verdict_on_a_text_shows_the_states_and_names_that_the_commands_give(reader, tmp_path, monkeypatch):
+    story = text_page.make_story(tmp_path)
+    site, commands = export(reader, story.world, tmp_path, MINUTE, monkeypatch)
+    with host(site) as served:
+        labs = text_page.Site(served, tmp_path, story)
+        text_page.open_for(reader, labs, "gazette")
+        text_page.ask(reader, labs, ARTICLE)
+        shown = reader.page.evaluate(READ)
+    assert list(list_faults(shown, "#/text", commands)) == []
+    assert {name_page(work["link"]) for work in shown["works"]} == {"dataset", "model"}
+    assert "WITHDRAWN" in {work["word"] for work in shown["works"]}

@@ -12,7 +12,8 @@ from playwright.sync_api import Browser, expect
 from explorer.browser import Host, Reader, host, read
 from explorer.sites import DATASET, MODEL, tell, write_site
 from glasslog.predicates.base import Subject
-from glasslog.predicates.field_types import TENSORS, Commitment
+from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment, Resource
+from glasslog.predicates.model import pin_base
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, model, root
 from support.command_line import run_cli
@@ -106,6 +107,36 @@ def test_the_names_in_an_answer_are_found_in_every_language(browser: Browser, si
         assert {name_work(address) for address, _ in named} >= {root("base").hex(), root("corpus").hex()}
         for address, name in sorted(named):
             assert address in search(reader, name), name
+
+
+def test_a_source_without_an_attestation_is_found_by_its_printed_name(reader: Reader, tmp_path: Path) -> None:
+    commit = root("commit").hex()[:40]
+    bases = (pin_base("org/upstream", commit, root("upstream")), Resource(name="Old model, large"))
+    crawl = Resource(name="web-crawl", digest={RECORDS: root("web-crawl")})
+    story = Story().change("tuned", base_model=bases).change("base-run", datasets=(crawl,))
+    tell(story)
+    policy = tmp_path / "policy"
+    policy.write_bytes(story.world.policy.format())
+    with host(write_site(story.world, tmp_path / "site")) as site:
+        reader.open(site.address, "about")
+        lineage = run_cli("model", "lineage", root("tuned").hex(), "--log", site.folder, "--policy", policy).stdout
+        mentioned_by = {f"org/upstream@{commit[:12]}": "tuned", "Old model, large": "tuned", "web-crawl": "base-run"}
+        for name, step in mentioned_by.items():
+            assert name in lineage
+            reader.search(name)
+            assert reader.page.locator(f".mentions a[href='#/entry/{story.indices[step]}']").count() > 0, name
+        reader.search("org/other")
+        assert reader.page.locator(".mentions").count() == 0
+
+
+def test_a_rivals_model_of_the_same_name_hides_no_source(reader: Reader, tmp_path: Path) -> None:
+    story = Story().change("tuned", base_model=(Resource(name="upstream"),))
+    tell(story.add("rival", Step(OTHER_LAB, model("upstream"))))
+    with host(write_site(story.world, tmp_path)) as site:
+        reader.open(site.address, "about")
+        assert set(map(name_work, search(reader, "upstream"))) == {root("upstream").hex()}
+        reader.page.get_by_role("button", name="Find entries that mention this name").click()
+        expect(reader.page.locator(f".mentions a[href='#/{MODEL}/{LAB}']")).to_have_count(1)
 
 
 def test_a_run_is_found_by_its_name_and_its_abbreviated_head(reader: Reader, site: Host, told: Story) -> None:

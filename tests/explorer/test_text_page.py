@@ -134,7 +134,7 @@ def test_defect_the_question_has_the_declared_contact_and_a_prepared_message(rea
     page = reader.page
     reader.open(labs.served.address, "text")
     page.get_by_label("Your text").fill(ARTICLE)
-    for name in ("gazette", "wire Passages", "poems Exact copies only"):
+    for name in ("gazette", "wire NOT FLAGGED Passages", "poems NOT FLAGGED Exact copies only"):
         page.get_by_role("checkbox", name=name).check()
     page.get_by_role("button", name="Prepare the message").click()
     expect(page.locator(".letter")).to_have_count(3)

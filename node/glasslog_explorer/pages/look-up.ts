@@ -7,9 +7,9 @@ import type { CreditedEntry, Finder, NameHit, NameSearch } from "../search/types
 import { say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
 import { isPublisherName } from "../verifier/fields.ts";
-import { aside, button, code, paragraph, section, sources } from "./components.ts";
+import { aside, button, code, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element, plainText } from "./dom.ts";
-import { listByStanding } from "./entries.ts";
+import { entryRow, listByStanding } from "./entries.ts";
 import { feedFrom, groupOfPins, groupOfPublishers } from "./lists.ts";
 import { readAbbreviatedDigest, readPrintedName } from "./printed-names.ts";
 import { publisherRow } from "./publishers.ts";
@@ -98,6 +98,14 @@ function withReleasedVersions(finder: Finder, query: NameQuery, search: NameSear
   };
 }
 
+/** Render the entries that mention a name. A source without an attestation of its own is found only in this way. */
+async function listMentions({ finder }: Visit, query: NameQuery): Promise<Child> {
+  const { entries, hasMore } = await finder.searchMentions(query);
+  const rows = list(await Promise.all(entries.map((entry) => entryRow(entry, finder))), "entries");
+  const rest = hasMore && paragraph(say("site.cut"));
+  return section(say("site.search.mentions"), (rows || rest) && [rows, rest], "panel mentions");
+}
+
 /** A short log is searched `withoutLists`, which costs little there and relies on no server (J21). */
 async function searchNames(screen: Screen, opened: Visit, text: string, withoutLists: boolean): Promise<Child> {
   const { log, finder } = opened;
@@ -134,6 +142,7 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
     heading: say(`site.list.${kind}`),
     takes: (row: Row) => isFound(row) && !row.isOfPublisher && !isPinned(row) && row.kind === kind,
   });
+  let isAttested = false;
   const rows = await showListing(screen, opened, {
     feeds: [
       feedFrom(labs.sort((lab, other) => lab.grade - other.grade)),
@@ -158,6 +167,9 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
       element("h2", {}, isOpen ? say("site.unknown.unsure") : say("site.search.miss", { text })),
       paragraph(say("site.search.by-files")),
     ],
+    onRead(read) {
+      isAttested = read.some(({ grade }) => grade === GRADE.exact);
+    },
   });
   const listed = Math.max(...searches.map((search) => search.listed));
   const again = async () => {
@@ -168,10 +180,15 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
   const others = async () =>
     (await listByStanding(screen, finder, { query: { by: "name", text: query.path } })) ??
     paragraph(say("site.search.nothing", { text: query.path }));
+  const mentions = async () =>
+    (await listMentions(opened, query)) || paragraph(say("site.search.no-mention", { text: query.path }));
+  // This search reads many entries, so it waits for a request unless the log is short and nothing else has the name.
+  const isNeeded = log.size <= SHORT_LOG && !isAttested;
   return [
     /^\d{1,15}$/.test(text) && Number(text) < log.size && paragraph(sources([Number(text)])),
     element("div", { class: "small" }, aside(say("site.search.names"))),
     rows,
+    isNeeded ? await listMentions(opened, query) : screen.action(say("site.search.find-mentions"), mentions),
     screen.action(say("site.search.all"), others),
     element(
       "div",

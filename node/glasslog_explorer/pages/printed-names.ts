@@ -24,7 +24,7 @@ export async function readPrintedName({ log }: Visit, typed: string): Promise<st
   for (const printedIn of [language, ENGLISH_LANGUAGE]) {
     const { digest = "" } = match(printedIn, "answer.name.digest", text);
     if (readAbbreviatedDigest(digest)) return digest;
-    for (const sentence of ["answer.name.author", "finding.with-author"]) {
+    for (const sentence of ["answer.name.pin", "answer.name.author", "finding.with-author"]) {
       const { name, author = "" } = match(printedIn, sentence, text);
       if (name && (members.includes(author) || isPublisherName(author))) return name;
     }

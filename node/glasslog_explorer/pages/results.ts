@@ -264,6 +264,8 @@ export interface Listing {
   isFlaggedOnly?: boolean;
   /** What to say if no row counts. `isOpen` is true if a part of the log was not searched. */
   empty(isOpen: boolean): Child;
+  /** Called with all rows after each page of the feeds. */
+  onRead?(rows: readonly Row[]): void;
   /** Called with the flagged rows whenever they may have changed. `isOpen` is true if there may be more. */
   onFlagged?(rows: readonly Row[], isOpen: boolean): void;
 }
@@ -348,6 +350,7 @@ class ListingView {
       this.#sectionOf(row)?.rows.append(this.#items.get(row) ?? "");
     }
     this.#refresh();
+    this.#listing.onRead?.(rows);
     for (const outcome of read) if (outcome.status === "rejected") throw outcome.reason;
     const statuses = this.#readStatuses(rows.filter(({ status }) => !status));
     if (this.#opened.log.size <= SHORT_LOG) await statuses;

@@ -1,6 +1,6 @@
 /** The "Is my text in it?" page: write a question for dataset owners, and verify their answers. */
 
-import { findContact } from "../claims/index.ts";
+import { describeEntry, describeState, findContact } from "../claims/index.ts";
 import { describeDataset, findAnswerable, findAttestations } from "../records/index.ts";
 import { warnIfShort } from "../records/passages.ts";
 import type { Question } from "../records/questions.ts";
@@ -31,6 +31,7 @@ import { checkFiles, takeFiles } from "./file.ts";
 import { runTask, type Task } from "./jobs.ts";
 import type { Page, Screen } from "./screen.ts";
 import { refreshSession, visit } from "./session.ts";
+import { withState } from "./status.ts";
 import { draft } from "./text-draft.ts";
 import { describeVerdict } from "./text-verdict.ts";
 import { stateBox } from "./verification-state.ts";
@@ -169,7 +170,7 @@ async function askForDatasets(
 ): Promise<Child> {
   // An owner attests a dataset again to make it answerable. The list has the latest attestations first.
   const answerable = new Set<string>();
-  const row = (entry: Entry): Child => {
+  const row = async (entry: Entry): Promise<Child> => {
     const dataset = describeDataset(entry);
     if (!dataset) return joined([say("site.entry.unreadable"), sources([entry.index])]);
     const { name, author, root, canAnswer, ngrams, note } = dataset;
@@ -187,14 +188,18 @@ async function askForDatasets(
           ngrams.hasUrls && tag(say("site.text-page.tag.urls"), "stated"),
         ]
       : [canAnswer ? tag(say("site.text-page.tag.exact"), "plain") : tag(say("site.text-page.tag.none"), "missing")];
+    const [thing] = describeEntry(entry).things;
+    const work = thing && (await describeState(finder, { ...thing, author }));
+    const title = element("b", {}, work ? work.name : name);
+    const stated = work ? withState(title, work.thing, work.state) : title;
     return element(
       "div",
       { class: "choice" },
-      element("label", {}, box, element("span", {}, joined([element("b", {}, name), ...reach]))),
+      element("label", {}, box, element("span", {}, joined([stated, ...reach]))),
       element("p", { class: "soft small" }, joined([labLink(author), joined([note, sources([entry.index])])], " · ")),
     );
   };
-  if (named && chosen.size) return list([row(named)], "entries");
+  if (named && chosen.size) return list([await row(named)], "entries");
   const find = async (text: string) => {
     answerable.clear();
     const query = text ? ({ by: "name", text, type: DATASETS.type } as const) : DATASETS;

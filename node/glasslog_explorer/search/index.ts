@@ -19,6 +19,7 @@ import { completeDigest } from "./digest-prefix.ts";
 import { type Head, IndexFolder, type Range, SMALL } from "./index-files.ts";
 import { type Question, questionOf, type Role } from "./keys.ts";
 import type { NameQuery } from "./matching.ts";
+import { listMentionQuestions } from "./mentions.ts";
 import { NameSearcher } from "./names.ts";
 import { Publishers } from "./publishers.ts";
 import { AHEAD_FOR_DIGESTS, QueryRunner, type SearchScope } from "./query.ts";
@@ -45,6 +46,7 @@ const UNINDEXED_LEAVES_READ = 65_536;
 const SIGNPOST_RANGES_MAX = 4;
 const COUNTED_AT_ONCE = 32;
 const DECLARATIONS_MAX = 256;
+const MENTIONS_MAX = 8;
 
 /** Return a finder for this log, and give the log its signposts. A copy without an index is searched too. */
 export async function openFinder(log: Log): Promise<Finder> {
@@ -139,6 +141,17 @@ class IndexFinder implements Finder {
       query,
       options,
     );
+  }
+
+  async searchMentions(query: NameQuery): Promise<SearchResult> {
+    const search = (question: Question) =>
+      this.#run(question, { most: MENTIONS_MAX, newestFirst: true }).catch((error): SearchResult => {
+        if (asRefusal(error).reason !== "limit") throw error;
+        return { entries: [], hasMore: true };
+      });
+    const found = await Promise.all(listMentionQuestions(query).map(search));
+    const credited = found.flatMap(({ entries }) => entries).map((entry) => this.#publishers.credit(entry));
+    return { entries: await Promise.all(credited), hasMore: found.some(({ hasMore }) => hasMore) };
   }
 
   async entry(index: number): Promise<CreditedEntry | null> {

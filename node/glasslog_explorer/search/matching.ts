@@ -151,12 +151,17 @@ export function readNamed({ type, subjects, value }: Statement): Named | null {
 
 /** Return how well names match a query; Infinity if they do not. */
 export function gradeNames(query: NameQuery, { kind, names, version = "" }: Named): number {
-  const readings = [query, readTitle(query)].filter((reading) => reading !== null);
-  const isNamed = (name: string) => readings.some((reading) => isSame(reading, parseQuery(name), version));
+  const isNamed = (name: string) => isExactName(query, name, version);
   if ((!query.kind || query.kind === kind) && names.some(isNamed)) return GRADE.exact;
   const words = names.flatMap((name) => spell(name.replace(/^pkg:[^/]*\/([^@]*).*/s, "$1"))).flatMap(wordsOfName);
   const best = (sought: string) => Math.min(...words.map((word) => compareWords(sought, word)));
   return Math.min(...listVariants(query).map(({ words, grades }) => grades[Math.max(...words.map(best))] ?? Infinity));
+}
+
+/** Return whether a query means exactly this name. `version` is that of the attestation with the name. */
+export function isExactName(query: NameQuery, name: string, version = ""): boolean {
+  const stated = parseQuery(name);
+  return [query, readTitle(query)].some((reading) => reading !== null && isSame(reading, stated, version));
 }
 
 /** Return whether a match is a result. Any other is only a suggestion. */

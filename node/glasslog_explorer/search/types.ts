@@ -157,6 +157,8 @@ export interface Finder {
   log: Log;
   readonly withheld: MetStubs;
   searchNames(query: NameQuery, options: NameOptions): NameSearch;
+  /** Return the newest entries of each type that mention exactly this name. Withheld entries are not searched. */
+  searchMentions(query: NameQuery): Promise<SearchResult>;
   find(query: Query, paging: Paging): Promise<SearchResult>;
   completeDigest(start: string): Promise<CompletedDigests>;
   /** Like `Log.entry`, but credits an envelope, and returns the stand-in of a restated entry. */

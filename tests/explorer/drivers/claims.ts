@@ -188,6 +188,7 @@ async function answer({ folder, policy, genesis, age = 0, questions }: NonNullab
       entry: (index) => finder.entry(index),
       publisher: (name) => finder.publisher(name),
       completeDigest: (start) => finder.completeDigest(start),
+      searchMentions: (query) => finder.searchMentions(query),
       coverage: () => finder.coverage(),
       searchNames: (query, options) => finder.searchNames(query, options),
       async find(query, paging) {

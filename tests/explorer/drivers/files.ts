@@ -74,6 +74,7 @@ function makeFinder(question: Question): Finder {
     entry: async () => null,
     publisher: async () => null,
     completeDigest: undefined as never,
+    searchMentions: undefined as never,
     log: undefined as never,
     withheld: { met: [] } as never,
     searchNames: () => ({ next: async () => [], hasMore: false, listed: 0 }),

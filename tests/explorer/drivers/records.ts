@@ -61,7 +61,7 @@ function findAmong(entries: Entry[]): Finder {
     );
     return { entries: found.slice(0, most), hasMore: found.length > most };
   };
-  return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked, completeDigest: unasked, log: undefined as never, withheld: undefined as never, searchNames: unasked as never };
+  return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked, completeDigest: unasked, searchMentions: unasked, log: undefined as never, withheld: undefined as never, searchNames: unasked as never };
 }
 
 async function check(data: Uint8Array, text: Text | null, finder: Finder, url = ""): Promise<unknown> {
